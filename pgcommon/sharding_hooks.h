@@ -9,6 +9,7 @@
 extern "C" {
 #include "access/xact.h"
 #include "catalog/pg_am.h"
+#include "commands/trigger.h"
 #include "executor/execdesc.h"
 #include "miscadmin.h"
 #include "optimizer/paths.h"
@@ -62,6 +63,10 @@ struct ModuleHooks {
   void (*after_start)(QueryDesc*);
   void (*before_full_run)(QueryDesc*);
   void (*after_run)();
+  // At least before its first call in a statement.
+  void (*before_trigger)();
+  // For a foreign key's trigger on the parent. True: it need not run.
+  bool (*settle_removed_key)(const TriggerData*);
   void (*before_ddl)(Node*);
   void (*after_ddl)(Node*);
   void (*before_catalog_change)(ChangeReach);

@@ -13,8 +13,10 @@
 #include "extension/sharding/standby/admission.h"
 #include "extension/sharding/standby/revocation.h"
 #include "extension/sharding/standby/sequences.h"
+#include "extension/sharding/table/copy_state.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/indexes.h"
+#include "extension/sharding/table/removed_keys.h"
 #include "extension/sharding/table/row_versions.h"
 #include "extension/sharding/table/rows.h"
 #include "pgcommon/compat_module.h"
@@ -85,6 +87,8 @@ constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
                                       .after_start = AfterExecutorStart,
                                       .before_full_run = BeforeFullRun,
                                       .after_run = FlushInserts,
+                                      .before_trigger = FlushEndedCopy,
+                                      .settle_removed_key = SettleRemovedKey,
                                       .before_ddl = BeforeDdl,
                                       .after_ddl = AfterDdl,
                                       .before_catalog_change = BeginCatalogChange,

@@ -15,6 +15,7 @@ namespace pgquorum::sharding {
 inline constexpr int kRequestVersion = 1;
 inline constexpr int kBatchBytes =
     256 * 1024;  // of rows in a request or reply, but for the last row
+inline constexpr int kLookupBytes = 4 * kBatchBytes;  // likewise, for kLookUp
 inline constexpr int kMaxChunks = 256;
 inline constexpr int kReferenceChunk = -1;  // the copy that every group has
 inline constexpr int kNoChunk = -2;         // ordinary tables
@@ -54,8 +55,13 @@ enum class Op {
   kInspect = 22,  // tid -> is live, is the transaction's own
   // Likewise, from GroupLevel::kOperations on.
   kQueuedInsert = 48,   // number (shard/numbered_rows.h), row
-  kQueuedChange = 49,   // number, tid of a locked row, new row or null
-  kUpsertAndLock = 50,  // lock mode or kNoRowLock, then as kUpsert -> the same, is locked
+  kQueuedChange = 49,   // number, tid of a locked row, flags, new row or null
+  kUpsertAndLock = 50,  // lock mode or kNoRowLock, then as kUpsert -> the same, is locked, is own
+  // It does not wait. The outcome is TM_BeingModified if it depends on one that has failed.
+  kTryLock = 51,      // tid, mode, depends on the one before -> outcome, command id, is own
+  kTryLockCopy = 52,  // the same, with a reference table's row in place of the tid
+  // From GroupLevel::kOperations on. The cursor ends at once.
+  kLookUp = 53,  // as kOpen -> its first batch, or null if the reply is full
   // Snapshots, from GroupLevel::kOperations on.
   kAwaitBranches = 32,   // timeout, chunks
   kWatchCommits = 33,    // how long to close the barrier, or 0; kSnapshot follows
@@ -64,7 +70,7 @@ enum class Op {
   kKeepImported = 36,    // snapshot, which is that of SET TRANSACTION SNAPSHOT
 };
 
-// The flags of kChange.
+// The flags of kChange and kQueuedChange.
 inline constexpr int kCrosscheck = 1;
 inline constexpr int kLeavesPartition = 2;  // from GroupLevel::kOperations on
 
@@ -72,7 +78,7 @@ inline constexpr int kNoRowLock = -1;  // below each LockTupleMode
 
 inline bool IsChunkOperation(Op op) {
   return (op >= Op::kAppend && op <= Op::kInspect) ||
-         (op >= Op::kQueuedInsert && op <= Op::kUpsertAndLock);
+         (op >= Op::kQueuedInsert && op <= Op::kTryLockCopy);
 }
 
 // A group's refusal of kAdmit. No client sees it.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "extension/sharding/nodes.h"
+#include "sharding/group_set.h"
 
 namespace pgquorum::sharding {
 
@@ -11,5 +12,9 @@ bool GroupsHaveIndex(Oid index);
 bool GroupsHaveObject(Oid catalog, Oid object);
 // Whether the text search configuration is as initdb made it.
 bool GroupsHaveConfiguration(Oid configuration);
+// At a group: raises unless the same holds there for each one that the queries name.
+void RequireOriginalConfigurations(const char* sql, List* queries);
+// At the coordinator: the same for those groups that run release 0.2.0.
+void CheckConfigurationsOfOldGroups(const char* sql, GroupSet groups);
 
 }  // namespace pgquorum::sharding

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/table/access_method.h"
+#include "extension/sharding/table/pruning.h"
 #include "pgcommon/compat_planner.h"
 
 extern "C" {
@@ -93,7 +94,7 @@ bool IsSimpleLevel(const Query* query) {
 bool ReadsPartitions(Query* query) {
   bool reads = false;
   ForEachRangeEntry(query, [&](const RangeTblEntry* entry) {
-    reads = reads || FindTable(entry->relid).value_or(Table()).chunks > 0;
+    reads = reads || DistributionOf(entry).value_or(Table()).chunks > 0;
   });
   return reads;
 }
@@ -183,8 +184,12 @@ Locus Colocation::OfEntry(Query* query, int index, List* ambient) const {
   if (entry->rtekind == RTE_RELATION && split != nullptr) {
     return {entry == split ? LocusKind::kPartitioned : LocusKind::kComplete};
   }
-  const std::optional<Table> table =
-      entry->rtekind == RTE_RELATION ? FindTable(entry->relid) : std::nullopt;
+  // The union of its partitions has no primary key that would allow ungrouped columns.
+  if (entry->relkind == RELKIND_PARTITIONED_TABLE &&
+      (!entry->inh || query->constraintDeps != NIL)) {
+    return {};
+  }
+  const std::optional<Table> table = DistributionOf(entry);
   if (!table || table->is_reference() || table->chunks != chunks) {
     return {table && table->is_reference() ? LocusKind::kComplete : LocusKind::kNone};
   }

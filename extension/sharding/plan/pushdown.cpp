@@ -2,12 +2,14 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/plan/inputs.h"
+#include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/paths.h"
 #include "extension/sharding/plan/policies.h"
-#include "extension/sharding/plan/upsert_node.h"
+#include "extension/sharding/plan/read_ahead.h"
 #include "extension/sharding/plan/standby_split.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
+#include "extension/sharding/table/pruning.h"
 #include "pgcommon/compat_planner.h"
 
 extern "C" {
@@ -25,8 +27,8 @@ namespace {
 struct Census {
   explicit Census(Query* query) {
     ForEachRangeEntry(query, [this](const RangeTblEntry* entry) {
-      const std::optional<Table> table =
-          entry->rtekind == RTE_RELATION ? FindTable(entry->relid) : std::nullopt;
+      const std::optional<Table> table = DistributionOf(entry);
+      partition = table && table->relation != entry->relid ? table->relation : partition;
       tables += table ? 1 : 0;
       if (const double own = table && !table->is_reference() ? EstimatedRows(entry->relid) : 0;
           own > rows) {
@@ -39,6 +41,7 @@ struct Census {
   int tables = 0;
   int chunks = 0;  // of the largest
   double rows = 0;
+  Oid partition = InvalidOid;  // of any partitioned table
 };
 
 // The value whose chunk has all that the query needs, or null.
@@ -251,6 +254,10 @@ Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& pla
                       : shipped;
     kind = lappend(kind, condition);
   }
+  // Such a condition may still prune partitions.
+  if (local != NIL && OidIsValid(Census(query).partition)) {
+    return {};
+  }
   Query* from = FromClauseOf(query);
   from->jointree->quals = AllOf(shipped);
   const Locus locus = PartitionJoin(query, from, colocation, plan);
@@ -268,12 +275,19 @@ Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& pla
 
 void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) {
   Shipment shipment = {0, plan.parameters};
-  plan.sql = PrintQuery(split.fragment, shipment);
+  const Census census(split.fragment);
+  Query* printed = split.fragment;
+  if (OidIsValid(census.partition)) {
+    plan.parents = NameParents(printed = Copy(printed));
+  }
+  plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
-  plan.spec.joins |= Census(split.fragment).tables > 1 ? kColocatedJoin : 0;
+  plan.spec.joins |= census.tables > 1 ? kColocatedJoin : 0;
   compat::ClearRangeTable(split.merge);
   split.merge->rtable = list_make1(FragmentEntry(
       plan, plan.spec.writes ? split.fragment->returningList : split.fragment->targetList, rows));
+  // Standbys and routers look for a distributed table among the entries. This one takes no lock.
+  rt_fetch(1, split.merge->rtable)->relid = census.partition;
   split.merge->hasSubLinks = split.merge->hasSubLinks || plan.inputs != NIL;
   AnyInTree(split.fragment, -1, [&](Node* node, int) {
     for (RangeTblEntry* entry :
@@ -325,9 +339,7 @@ PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request) {
       return false;
     });
   }
-  const bool upserts = target != nullptr && query->onConflict != nullptr &&
-                       FindTable(target->relid).value_or(Table()).chunks > 0;
-  return upserts ? PlanUpsert(query, request) : request.Plan(query);
+  return PlanWithReadAhead(query, request);
 }
 
 }  // namespace pgquorum::sharding

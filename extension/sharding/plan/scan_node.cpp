@@ -1,18 +1,24 @@
 #include "extension/sharding/plan/scan_node.h"
 
+#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/lock_node.h"
+#include "extension/sharding/plan/lookup_node.h"
+#include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/scan_plan.h"
-#include "extension/sharding/session/standby_cursor.h"
-#include "extension/sharding/table/indexes.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/session/participant.h"
+#include "extension/sharding/session/standby_cursor.h"
+#include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/rows.h"
-#include "extension/sharding/table/write_history.h"
 #include "extension/sharding/table/scan.h"
+#include "extension/sharding/table/write_history.h"
 
 extern "C" {
 #include "commands/explain.h"
+#include "optimizer/clauses.h"
 #include "tcop/pquery.h"
 #include "utils/array.h"
+#include "utils/datum.h"
 }
 
 #include "pgcommon/compat_executor.h"
@@ -27,6 +33,10 @@ class DistributedScan {
 
   void Begin(EState* executor, int flags) {
     PlanState* self = &state_.ss.ps;
+    if (plan_.parents != NIL) {
+      plan_.sql =
+          psprintf("%s%s", PartitionUnions(plan_.parents, executor->es_param_list_info), plan_.sql);
+    }
     codec_ = RowCodec(slot()->tts_tupleDescriptor, plan_.columns);
     parameters_ = ExecInitExprList(plan_.parameters, self);
     route_ = plan_.route == NIL ? nullptr : ExecInitExpr(AsExpr(linitial(plan_.route)), self);
@@ -122,6 +132,19 @@ class DistributedScan {
   }
   void ExpectDraining() { drained_ = true; }
 
+  Lookup* NextLookup() {
+    Lookup* lookup = &(*New<Lookup>() = {CurrentFragment(), CurrentPlacement()});
+    // A function may return the same buffer again.
+    for (int i = 0; i < lookup->fragment.parameters->numParams; ++i) {
+      if (ParamExternData& value = lookup->fragment.parameters->params[i]; !value.isnull) {
+        value.value = datumCopy(value.value, get_typbyval(value.ptype), get_typlen(value.ptype));
+      }
+    }
+    return lookup;
+  }
+  void LookUpAhead(const List* lookups) { RunLookups(lookups, *snapshot_, cursor_.counters()); }
+  void Expect(const Lookup* lookup) { expected_ = lookup; }
+
  private:
   // A group would skip a row that a later command has changed, for which UPDATE raises an error.
   bool locks() const {
@@ -178,11 +201,12 @@ class DistributedScan {
     return chunks == 1 ? "SingleShard" : chunks <= kFewChunks ? "MultiShard" : "PartitionAware";
   }
 
-  void Open() {
-    EState* executor = state_.ss.ps.state;
-    if (plan_.spec.writes) {
-      NoteChange(executor->es_output_cid);
-    }
+  Placement CurrentPlacement() {
+    return late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_;
+  }
+
+  Fragment CurrentFragment() {
+    const EState* executor = state_.ss.ps.state;
     Fragment fragment = {
         .sql = plan_.sql,
         .parameters = makeParamList(list_length(parameters_)),
@@ -200,6 +224,19 @@ class DistributedScan {
       parameter->value = ExecEvalExpr(value, context(), &parameter->isnull);
       ++parameter;
     }
+    return fragment;
+  }
+
+  void Open() {
+    if (const Lookup* lookup = std::exchange(expected_, nullptr);
+        lookup != nullptr && lookup->rows != nullptr) {
+      return cursor_.OpenWith(lookup->placement, BytesOf(*lookup->rows));
+    }
+    EState* executor = state_.ss.ps.state;
+    if (plan_.spec.writes) {
+      NoteChange(executor->es_output_cid);
+    }
+    Fragment fragment = CurrentFragment();
     if (standbys_ != nullptr) {
       return standbys_->Run(fragment, plan_.spec.split, plan_.spec.parallel, executor->es_snapshot);
     }
@@ -208,7 +245,8 @@ class DistributedScan {
       fragment.sql = plan_.locking_sql;
       fragment.writes = true;
     }
-    cursor_.Begin(late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_);
+    cursor_.Begin(CurrentPlacement());
+    CheckConfigurationsOfOldGroups(fragment.sql, cursor_.placement().groups);
     for (int i = 0; i < list_length(inputs_); ++i) {
       cursor_.SendInput(i, static_cast<PlanState*>(list_nth(inputs_, i)),
                         plan_.spec.input_keys[static_cast<Size>(i)], plan_.spec.chunks);
@@ -252,6 +290,7 @@ class DistributedScan {
   GroupSnapshot* snapshot_ = nullptr;
   Placement placement_;
   FragmentCursor cursor_;
+  const Lookup* expected_ = nullptr;
   StandbyCursor* standbys_ = nullptr;
 };
 
@@ -290,10 +329,17 @@ bool IsDistributedScan(PlanState* node) {
   return IsA(node, CustomScanState) && castNode(CustomScanState, node)->methods == &kExecMethods;
 }
 
+bool IsDistributedScan(Plan* plan) {
+  return IsA(plan, CustomScan) && castNode(CustomScan, plan)->methods == &kScanMethods;
+}
+
 bool AnnounceDraining(PlanState* node, void* context) {
   if (IsDistributedScan(node)) {
     DistributedScan::Of(node).ExpectDraining();
   }
+  EnableLockBatches(node);
+  EnableLookupBatches(node);
+  EnableUpsertBatches(node);
   return planstate_tree_walker(node, compat::Walker(AnnounceDraining), context);
 }
 
@@ -309,6 +355,14 @@ void FlushAtEndOf(PlanState* change) {
       }
       return row;
     });
+  }
+}
+
+void StartChange(ModifyTableState* change) {
+  FlushAtEndOf(&change->ps);
+  AttachUpsertNode(change);
+  if (change->operation == CMD_MERGE) {
+    NoteMerge();
   }
 }
 
@@ -335,7 +389,8 @@ ScanPlan ScanPlan::From(const CustomScan* node) {
           part(1),
           part(2),
           part(3),
-          strVal(lfourth(node->custom_private))};
+          strVal(lfourth(node->custom_private)),
+          static_cast<List*>(llast(node->custom_private))};
 }
 
 CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
@@ -346,28 +401,53 @@ CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
   node->scan.plan.qual = conditions;
   Const* bytes = makeConst(INTERNALOID, -1, InvalidOid, sizeof spec,
                            PointerGetDatum(&(*New<ScanSpec>() = spec)), false, false);
-  node->custom_private = list_make4(bytes, makeString(sql), columns,
-                                    makeString(locking_sql != nullptr ? locking_sql : sql));
+  node->custom_private =
+      list_make5(bytes, makeString(sql), columns,
+                 makeString(locking_sql != nullptr ? locking_sql : sql), parents);
   node->custom_exprs = list_make4(parameters, route, inputs, recheck);
   return node;
 }
 
-void BeforeFullRun(QueryDesc* query) {
-  if (query->plannedstmt->rowMarks != NIL) {
-    AnnounceDraining(query->planstate, nullptr);
+bool IsLockingScan(Plan* plan) {
+  return IsDistributedScan(plan) &&
+         ScanPlan::From(castNode(CustomScan, plan)).spec.lock != kNoRowLock;
+}
+
+// A subplan's result would have to be computed anew for each row.
+bool CanLookUpAhead(Plan* plan) {
+  if (!IsDistributedScan(plan) || plan->initPlan != NIL) {
+    return false;
   }
-  EnableUpsertBatches(query->planstate);
+  const ScanPlan scan = ScanPlan::From(castNode(CustomScan, plan));
+  return scan.spec.lock == kNoRowLock && scan.inputs == NIL && !OidIsValid(scan.spec.split) &&
+         !contain_subplans(AsNode(list_make2(scan.parameters, scan.route)));
+}
+
+Lookup* NextLookup(PlanState* scan) {
+  return DistributedScan::Of(scan).NextLookup();
+}
+
+void LookUpAhead(PlanState* scan, const List* lookups) {
+  DistributedScan::Of(scan).LookUpAhead(lookups);
+}
+
+void ExpectLookup(PlanState* scan, const Lookup* lookup) {
+  DistributedScan::Of(scan).Expect(lookup);
+}
+
+void BeforeFullRun(QueryDesc* query) {
+  AnnounceDraining(query->planstate, nullptr);
 }
 
 void AfterExecutorStart(QueryDesc* query) {
-  if (IsA(query->planstate, ModifyTableState)) {
-    FlushAtEndOf(query->planstate);
-  }
-  for (PlanState* change : Each<PlanState>(query->estate->es_auxmodifytables)) {
-    FlushAtEndOf(change);
-  }
   if (query->operation == CMD_INSERT || query->plannedstmt->hasModifyingCTE) {
     PrepareUpserts(query->estate);
+  }
+  if (IsA(query->planstate, ModifyTableState)) {
+    StartChange(castNode(ModifyTableState, query->planstate));
+  }
+  for (ModifyTableState* change : Each<ModifyTableState>(query->estate->es_auxmodifytables)) {
+    StartChange(change);
   }
   if (GroupSnapshot* snapshot = GroupSnapshot::Of(query->estate, false)) {
     InContext(query->estate->es_query_cxt,

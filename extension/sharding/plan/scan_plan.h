@@ -35,6 +35,7 @@ struct ScanPlan {
   List* inputs = NIL;   // subplans
   List* recheck = NIL;  // the shipped conditions, for a row that has changed meanwhile
   char* locking_sql = nullptr;
+  List* parents = NIL;  // for PartitionUnions()
 
   static ScanPlan From(const CustomScan* node);
   CustomScan* ToNode(List* targets, List* conditions) const;

@@ -276,18 +276,6 @@ bool MayReadSettings(Node* node, int /*depth*/) {
              : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
 }
 
-List* ColumnNames(Oid relation) {
-  Relation table = table_open(relation, NoLock);
-  List* names = NIL;
-  for (int i = 0; i < table->rd_att->natts; ++i) {
-    const FormData_pg_attribute* column = TupleDescAttr(table->rd_att, i);
-    names =
-        lappend(names, makeString(pstrdup(column->attisdropped ? "" : NameStr(column->attname))));
-  }
-  table_close(table, NoLock);
-  return names;
-}
-
 // With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
 template <typename Print>
 char* PrintForGroup(Node* tree, bool qualify, Print print) {
@@ -334,6 +322,18 @@ bool Shipment::Accepts(void* node) const {
 
 bool Shipment::AcceptsOutput(void* expression) const {
   return IsStoredLeaf(Shipment{relation}.Parameterize(expression)) || Accepts(expression);
+}
+
+List* ColumnNames(Oid relation) {
+  Relation table = table_open(relation, NoLock);
+  List* names = NIL;
+  for (int i = 0; i < table->rd_att->natts; ++i) {
+    const FormData_pg_attribute* column = TupleDescAttr(table->rd_att, i);
+    names =
+        lappend(names, makeString(pstrdup(column->attisdropped ? "" : NameStr(column->attname))));
+  }
+  table_close(table, NoLock);
+  return names;
 }
 
 void NameEntry(RangeTblEntry* entry, char* name, List* columns) {

@@ -27,6 +27,8 @@ struct Shipment {
 char* PrintQuery(Query* query, Shipment& shipment);
 // The text of an expression on the columns of one table.
 char* PrintExpression(void* expression, Oid relation, Shipment& shipment);
+// An empty one for a dropped column.
+List* ColumnNames(Oid relation);
 // Makes the entry print as this unqualified name.
 void NameEntry(RangeTblEntry* entry, char* name, List* columns);
 

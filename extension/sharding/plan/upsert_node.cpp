@@ -1,205 +1,255 @@
 #include "extension/sharding/plan/upsert_node.h"
 
+#include "extension/sharding/plan/user_code.h"
+#include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/rows.h"
+#include "pgcommon/compat_modify.h"
 
 extern "C" {
-#include "executor/executor.h"
-#include "nodes/extensible.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
+#include "executor/execPartition.h"
+#include "executor/nodeModifyTable.h"
 #include "optimizer/optimizer.h"
-#include "catalog/pg_proc.h"
-#include "utils/fmgroids.h"
 }
-
-#include <array>
 
 namespace pgquorum::sharding {
 namespace {
 
-constexpr Size kUpsertRows = 256;
-
-// Whether an update can change what a later row conflicts with.
-bool UpdatesUniqueColumn(const ModifyTable* plan, const ResultRelInfo* target) {
+// The names of the columns that decide what a row conflicts with. For a generated one, all do.
+List* UniqueColumns(const ResultRelInfo* target) {
+  const auto bit = [](int column) { return column - FirstLowInvalidHeapAttributeNumber; };
   Bitmapset* unique = nullptr;
   for (int i = 0; i < target->ri_NumIndices; ++i) {
     if (const IndexInfo* index = target->ri_IndexRelationInfo[i]; index->ii_Unique) {
       pull_varattnos(AsNode(list_make2(index->ii_Expressions, index->ii_Predicate)), 1, &unique);
       for (int key = 0; key < index->ii_NumIndexKeyAttrs; ++key) {
-        unique = bms_add_member(
-            unique, index->ii_IndexAttrNumbers[key] - FirstLowInvalidHeapAttributeNumber);
+        unique = bms_add_member(unique, bit(index->ii_IndexAttrNumbers[key]));
       }
     }
   }
-  bool updates = false;
-  for (int i = 0; i < list_length(plan->onConflictCols); ++i) {
-    const int column = list_nth_int(plan->onConflictCols, i);
-    updates = updates || bms_is_member(column - FirstLowInvalidHeapAttributeNumber, unique);
+  List* all = NIL;
+  List* names = NIL;
+  bool generated = false;
+  for (int i = 0; i < target->ri_RelationDesc->rd_att->natts; ++i) {
+    FormData_pg_attribute* column = TupleDescAttr(target->ri_RelationDesc->rd_att, i);
+    all = lappend(all, makeString(pstrdup(NameStr(column->attname))));
+    if (bms_is_member(bit(i + 1), unique)) {
+      names = lappend(names, llast(all));
+      generated = generated || column->attgenerated != '\0';
+    }
   }
-  return updates;
+  return generated ? all : names;
+}
+
+// Whether what happens to a row can depend on the rows before it, other than by a conflict.
+bool RowsInteract(const ModifyTableState* insert, const ResultRelInfo* target) {
+  const auto* plan = castNode(ModifyTable, insert->ps.plan);
+  const List* unique = UniqueColumns(target);
+  bool interact = false;
+  for (int i = 0; i < list_length(plan->onConflictCols); ++i) {
+    FormData_pg_attribute* column = TupleDescAttr(insert->resultRelInfo->ri_RelationDesc->rd_att,
+                                                  list_nth_int(plan->onConflictCols, i) - 1);
+    interact = interact || list_member(unique, makeString(NameStr(column->attname)));
+  }
+  for (int i = 0; target->ri_TrigDesc != nullptr && i < target->ri_TrigDesc->numtriggers; ++i) {
+    const Trigger& trigger = target->ri_TrigDesc->triggers[i];
+    const bool on_update =
+        TRIGGER_FOR_UPDATE(trigger.tgtype) && plan->onConflictAction == ONCONFLICT_UPDATE;
+    if (TRIGGER_FOR_ROW(trigger.tgtype) && (on_update || TRIGGER_FOR_INSERT(trigger.tgtype))) {
+      interact = interact ||
+                 (TRIGGER_FOR_BEFORE(trigger.tgtype)
+                      ? !OnlyComputes(trigger, on_update ? unique : NIL)
+                      : trigger.tgqual != nullptr && MaySeeWrites(stringToNode(trigger.tgqual)));
+    }
+  }
+  const TupleConstr* constraints = target->ri_RelationDesc->rd_att->constr;
+  for (int i = 0; constraints != nullptr && i < constraints->num_check; ++i) {
+    interact = interact || MaySeeWrites(stringToNode(constraints->check[i].ccbin));
+  }
+  return interact;
 }
 
 class UpsertNode {
  public:
-  static UpsertNode& Of(void* node) { return *static_cast<UpsertNode*>(node); }
-  static Node* Create(CustomScan* node);
-
-  void Enable(ModifyTableState* insert) {
-    ResultRelInfo* target = insert->resultRelInfo;
-    const TriggerDesc* triggers = target->ri_TrigDesc;
-    TupleDesc columns = target->ri_RelationDesc->rd_att;
-    // The rows must be final as they come. Without an index, the executor ignores ON CONFLICT.
-    if (target_ != nullptr || target->ri_NumIndices == 0 ||
-        (triggers != nullptr && triggers->trig_insert_before_row) ||
-        (columns->constr != nullptr && columns->constr->has_generated_stored) ||
-        ExecGetResultType(outerPlanState(&state_))->natts != columns->natts) {
-      return;
-    }
-    const auto* plan = castNode(ModifyTable, insert->ps.plan);
-    const bool updates = plan->onConflictAction == ONCONFLICT_UPDATE;
-    const bool in_step =
-        boolVal(linitial(castNode(CustomScan, state_.ss.ps.plan)->custom_private)) ||
-        (updates && triggers != nullptr && triggers->trig_update_before_row) ||
-        UpdatesUniqueColumn(plan, target);
-    target_ = target;
-    lock_ = updates ? ExecUpdateLockMode(executor(), target) : kNoRowLock;
-    capacity_ = in_step ? 1 : kUpsertRows;
-    row_memory_ = NewContext(executor()->es_query_cxt);
-  }
+  void Attach(ModifyTableState* insert) { insert_ = insert; }
+  void EnableBatches() { batches_ = batches_ || (rows_ == nullptr && !SpecOf(state_).in_step); }
 
   TupleTableSlot* Next() {
-    if (target_ == nullptr) {
+    if (insert_ == nullptr) {
       return ExecProcNode(outerPlanState(&state_));
     }
-    if (next_ == count_) {
-      ReadAhead();
-    }
-    if (next_ == count_) {
-      return nullptr;
-    }
-    if (next_ == sent_) {
-      sent_ += UpsertAhead(target_, executor()->es_output_cid, lock_,
-                           std::span(rows_).subspan(next_, count_ - next_));
-    }
-    ExpectUpsert(rows_[next_]);
-    return rows_[next_++].row;
-  }
-
- private:
-  EState* executor() const { return state_.ss.ps.state; }
-
-  void ReadAhead() {
-    MemoryContextReset(row_memory_);
-    for (next_ = sent_ = count_ = 0;
-         !drained_ && count_ < capacity_ &&
-         MemoryContextMemAllocated(row_memory_, false) < Size{4} * kBatchBytes;) {
-      TupleTableSlot* source = ExecProcNode(outerPlanState(&state_));
-      drained_ = TupIsNull(source);
-      if (!drained_) {
-        rows_[count_++] = {CheckedCopy(source)};
+    for (;;) {
+      if (next_ == count_) {
+        ReadAhead();
+      }
+      if (next_ == count_) {
+        return nullptr;
+      }
+      UpsertedRow& row = rows_[next_];
+      if (next_ == sent_) {
+        sent_ += Send({&row, count_ - next_});
+      } else if (row.outcome == UpsertedRow::Outcome::kUnknown) {
+        Send({&row, 1});
+      }
+      ++next_;
+      if (HandOver(row)) {
+        const TupleConversionMap* map = ExecGetChildToRootMap(row.target);
+        return map == nullptr
+                   ? row.row
+                   : execute_attr_map_slot(map->attrMap, row.row, state_.ss.ps.ps_ResultTupleSlot);
       }
     }
   }
 
-  // A row that the user may not insert must not meet the unique indexes.
-  TupleTableSlot* CheckedCopy(TupleTableSlot* source) {
-    TupleTableSlot* row = nullptr;
-    InContext(row_memory_, [&] {
-      row = MakeSingleTupleTableSlot(ExecGetResultType(&state_.ss.ps), &TTSOpsVirtual);
-    });
-    ExecCopySlot(row, source);
-    row->tts_tableOid = target_->ri_RelationDesc->rd_id;
-    ExecWithCheckOptions(WCO_RLS_INSERT_CHECK, target_, row, executor());
-    if (target_->ri_RelationDesc->rd_att->constr != nullptr) {
-      ExecConstraints(target_, row, executor());
+  static void Rescan() { elog(ERROR, "an INSERT runs only once"); }
+
+ private:
+  // The table, or a partition.
+  struct Target {
+    ResultRelInfo* info;
+    TupleTableSlot* slot;
+    bool in_step;
+  };
+
+  EState* executor() const { return state_.ss.ps.state; }
+  bool updates() const {
+    return castNode(ModifyTable, insert_->ps.plan)->onConflictAction == ONCONFLICT_UPDATE;
+  }
+
+  Size Send(std::span<UpsertedRow> rows) const {
+    const int lock = updates() ? ExecUpdateLockMode(executor(), rows[0].target) : kNoRowLock;
+    return UpsertAhead(executor()->es_output_cid, lock, SpecOf(state_).shares_table, rows);
+  }
+
+  // False if nothing is left to do. The executor may not know the index of such a conflict: the
+  // groups have it earlier while it is built concurrently.
+  bool HandOver(const UpsertedRow& row) {
+    if (row.outcome == UpsertedRow::Outcome::kInserted) {
+      ExpectInsert(row);
+    } else if (updates()) {
+      ReportConflict(row.kept);
+    } else {
+      InstrCountTuples2(&insert_->ps, 1);
+      if (state_.ss.ps.instrument != nullptr) {
+        InstrUpdateTupleCount(state_.ss.ps.instrument, 1);
+      }
+      return false;
     }
-    return row;
+    return true;
+  }
+
+  void ReadAhead() {
+    if (rows_ == nullptr) {
+      rows_ = NewArray<UpsertedRow>(batches_ ? kReadAheadRows : 1);
+      memory_ = NewContext(CurrentMemoryContext);
+    }
+    MemoryContextReset(memory_);
+    next_ = sent_ = count_ = 0;
+    while (!drained_ && HasRoomForRow(static_cast<int>(count_), memory_)) {
+      ResetPerTupleExprContext(executor());
+      source_ = source_ != nullptr ? source_ : ExecProcNode(outerPlanState(&state_));
+      drained_ = TupIsNull(source_);
+      const Target* target = drained_ ? nullptr : Route(source_);
+      if (target == nullptr || (target->in_step && count_ > 0)) {
+        return;
+      }
+      source_ = nullptr;
+      if (Complete(target->info, target->slot)) {
+        rows_[count_++] = {target->info, CopyOfRow(target->slot, memory_)};
+        if (target->in_step) {
+          return;
+        }
+      }
+    }
+  }
+
+  Target* TargetOf(ResultRelInfo* info) {
+    for (Target* target : Each<Target>(targets_)) {
+      if (target->info == info) {
+        return target;
+      }
+    }
+    Relation table = info->ri_RelationDesc;
+    PreparePartition(table);
+    if (info->ri_TrigDesc != nullptr) {
+      info->ri_TrigDesc->trig_insert_before_row = false;  // Complete() fires them
+    }
+    auto* target = New<Target>();
+    *target = {info, ExecInitExtraTupleSlot(executor(), table->rd_att, &TTSOpsVirtual),
+               !batches_ || RowsInteract(insert_, info)};
+    targets_ = lcons(target, targets_);
+    return target;
+  }
+
+  // Puts the row into the target's slot.
+  Target* Route(TupleTableSlot* source) {
+    Target* root = TargetOf(insert_->resultRelInfo);
+    ExecCopySlot(root->slot, source);
+    if (insert_->mt_partition_tuple_routing == nullptr) {
+      return root;
+    }
+    Target* leaf = TargetOf(ExecFindPartition(
+        insert_, root->info, insert_->mt_partition_tuple_routing, root->slot, executor()));
+    const TupleConversionMap* map = compat::RootToChildMap(leaf->info, executor());
+    map == nullptr ? ExecCopySlot(leaf->slot, root->slot)
+                   : execute_attr_map_slot(map->attrMap, root->slot, leaf->slot);
+    return leaf;
+  }
+
+  // The executor's steps before a row meets the unique indexes. False if a trigger drops it.
+  bool Complete(ResultRelInfo* target, TupleTableSlot* row) const {
+    Relation table = target->ri_RelationDesc;
+    if (target->ri_TrigDesc != nullptr && !ExecBRInsertTriggers(executor(), target, row)) {
+      return false;
+    }
+    row->tts_tableOid = table->rd_id;
+    if (table->rd_att->constr != nullptr && table->rd_att->constr->has_generated_stored) {
+      ExecComputeStoredGenerated(target, executor(), row, CMD_INSERT);
+    }
+    ExecWithCheckOptions(WCO_RLS_INSERT_CHECK, target, row, executor());
+    if (table->rd_att->constr != nullptr) {
+      ExecConstraints(target, row, executor());
+    }
+    return !table->rd_rel->relispartition || ExecPartitionCheck(target, row, executor(), true);
   }
 
   CustomScanState state_ = {};
-  ResultRelInfo* target_ = nullptr;
-  int lock_ = kNoRowLock;
-  MemoryContext row_memory_ = nullptr;
-  std::array<UpsertedRow, kUpsertRows> rows_ = {};
-  // next_ <= sent_ <= count_ <= capacity_
+  ModifyTableState* insert_ = nullptr;
+  List* targets_ = NIL;
+  TupleTableSlot* source_ = nullptr;  // a row that has to wait for the next batch
+  MemoryContext memory_ = nullptr;
+  UpsertedRow* rows_ = nullptr;
+  // next_ <= sent_ <= count_
   Size next_ = 0;
   Size sent_ = 0;
   Size count_ = 0;
-  Size capacity_ = 0;
+  bool batches_ = false;
   bool drained_ = false;
 };
 
-constexpr CustomScanMethods kUpsertPlanMethods = {"Distributed Upsert", UpsertNode::Create};
-
-constexpr CustomExecMethods kUpsertExecMethods = [] {
-  CustomExecMethods methods = {};
-  methods.CustomName = kUpsertPlanMethods.CustomName;
-  methods.BeginCustomScan = [](CustomScanState* node, EState* executor, int flags) {
-    outerPlanState(node) = ExecInitNode(outerPlan(node->ss.ps.plan), executor, flags);
-    node->ss.ps.resultopsfixed = false;
-  };
-  methods.ExecCustomScan = [](CustomScanState* node) { return UpsertNode::Of(node).Next(); };
-  methods.EndCustomScan = [](CustomScanState* node) { ExecEndNode(outerPlanState(node)); };
-  methods.ReScanCustomScan = [](CustomScanState*) { elog(ERROR, "an INSERT runs only once"); };
-  return methods;
-}();
-
-Node* UpsertNode::Create(CustomScan* /*node*/) {
-  auto* node = New<UpsertNode>();
-  NodeSetTag(node, T_CustomScanState);
-  node->state_.methods = &kUpsertExecMethods;
-  return AsNode(node);
-}
-
-// A volatile function sees the rows that the statement has written so far.
-bool MayReadTables(Node* node, int /*depth*/) {
-  return check_functions_in_node(
-      node,
-      [](Oid function, void*) {
-        return func_volatile(function) == PROVOLATILE_VOLATILE && function != F_NEXTVAL &&
-               function != F_GEN_RANDOM_UUID && function != F_CLOCK_TIMESTAMP;
-      },
-      nullptr);
-}
+constexpr char kUpsertName[] = "Distributed Upsert";
+using UpsertMethods = ReadAheadMethods<UpsertNode, kUpsertName>;
 
 }  // namespace
 
-PlannedStmt* PlanUpsert(Query* query, const PlanRequest& request) {
-  if (query->hasModifyingCTE || contain_volatile_functions(AsNode(query->withCheckOptions))) {
-    return request.Plan(query);
-  }
-  const bool in_step =
-      AnyInTree(query, -1, MayReadTables) ||
-      contain_volatile_functions(AsNode(list_make2(query->onConflict, query->returningList)));
-  PlannedStmt* statement = request.Plan(query);
-  if (!IsA(statement->planTree, ModifyTable)) {
-    return statement;
-  }
-  Plan* source = outerPlan(statement->planTree);
-  CustomScan* node = makeNode(CustomScan);
-  node->methods = &kUpsertPlanMethods;
-  node->custom_private = list_make1(makeBoolean(in_step));
-  Plan& plan = node->scan.plan;
-  plan.startup_cost = source->startup_cost;
-  plan.total_cost = source->total_cost;
-  plan.plan_rows = source->plan_rows;
-  plan.plan_width = source->plan_width;
-  plan.lefttree = source;
-  for (TargetEntry* target : Each<TargetEntry>(source->targetlist)) {
-    TargetEntry* passed = flatCopyTargetEntry(target);
-    if (!IsA(target->expr, Const)) {  // a dropped column needs one
-      passed->expr = AsExpr(makeVarFromTargetEntry(OUTER_VAR, target));
-    }
-    plan.targetlist = lappend(plan.targetlist, passed);
-  }
-  outerPlan(statement->planTree) = &plan;
-  return statement;
+const CustomScanMethods* UpsertNodeMethods() {
+  return &UpsertMethods::kPlan;
 }
 
-void EnableUpsertBatches(PlanState* top) {
-  PlanState* source = IsA(top, ModifyTableState) ? outerPlanState(top) : nullptr;
-  if (source != nullptr && IsA(source, CustomScanState) &&
-      castNode(CustomScanState, source)->methods == &kUpsertExecMethods) {
-    InContext(top->state->es_query_cxt,
-              [&] { UpsertNode::Of(source).Enable(castNode(ModifyTableState, top)); });
+void AttachUpsertNode(ModifyTableState* parent) {
+  const ResultRelInfo* target = parent->resultRelInfo;
+  // Without an index, the executor ignores ON CONFLICT.
+  if (UpsertNode* node = UpsertMethods::Below(&parent->ps);
+      node != nullptr &&
+      (target->ri_NumIndices > 0 || parent->mt_partition_tuple_routing != nullptr)) {
+    node->Attach(parent);
+  }
+}
+
+void EnableUpsertBatches(PlanState* parent) {
+  if (UpsertNode* node = UpsertMethods::Below(parent)) {
+    node->EnableBatches();
   }
 }
 

@@ -1,15 +1,16 @@
-// The node "Distributed Upsert" stands below an INSERT … ON CONFLICT and reads its rows ahead. In
-// one request, a group inserts each row or locks the one that it conflicts with. PostgreSQL's
-// executor then goes through the rows as usual, and finds the answers waiting.
+// The node "Distributed Upsert" stands below an INSERT … ON CONFLICT. It routes, completes and
+// checks the rows. In one request, a group then inserts each row or locks the one that it conflicts
+// with. The executor does the rest without a speculative insertion, and so needs no transaction id.
 #pragma once
 
-#include "extension/sharding/coordinator.h"
+#include "extension/sharding/plan/read_ahead.h"
 
 namespace pgquorum::sharding {
 
-// Of an INSERT … ON CONFLICT into a table with a distribution key.
-PlannedStmt* PlanUpsert(Query* query, const PlanRequest& request);
-// Before a run to the end. Without it, the node only passes rows on.
-void EnableUpsertBatches(PlanState* top);
+const CustomScanMethods* UpsertNodeMethods();
+// When the executor has started.
+void AttachUpsertNode(ModifyTableState* parent);
+// For each node of a plan, before a run to the end. Without it, a batch is one row.
+void EnableUpsertBatches(PlanState* parent);
 
 }  // namespace pgquorum::sharding

@@ -19,6 +19,7 @@ extern "C" {
 #include "extension/sharding/preload/snapshots.h"
 #include "extension/sharding/preload/standby_scope.h"
 #include "extension/sharding/preload/undistributed.h"
+#include "extension/sharding/preload/triggers.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/dump_session.h"
@@ -88,12 +89,30 @@ bool RestoreDropsGroups(Node* node) {
          pg::AskAsSuperuser("SELECT 1 FROM pgquorum_internal.shard_group") != nullptr;
 }
 
+// Parsing opens no partition, and so does not load the module.
+bool NamesPartitionedTable(const Query* query) {
+  bool names = false;
+  for (int i = 0; !names && i < list_length(query->rtable); ++i) {
+    const RangeTblEntry* entry = list_nth_node(RangeTblEntry, query->rtable, i);
+    names = entry->subquery != nullptr ? NamesPartitionedTable(entry->subquery)
+                                       : entry->relkind == RELKIND_PARTITIONED_TABLE;
+  }
+  for (int i = 0; !names && i < list_length(query->cteList); ++i) {
+    names = NamesPartitionedTable(
+        castNode(Query, list_nth_node(CommonTableExpr, query->cteList, i)->ctequery));
+  }
+  return names;
+}
+
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
                              ParamListInfo parameters) {
   sharding::PlanRequest request = {planner, text, options, parameters,
                                    pg::HintedDop(pg::FindHint(query, text))};
   if (sharding::CoordinatesOnStandby()) {
     query = standby_sequences::RewriteIdentities(query);
+  }
+  if (g_bridge.module == nullptr && NamesPartitionedTable(query)) {
+    CoordinatorModule();
   }
   if (request.parallel == 0) {
     request.parallel = ParallelWorkers();
@@ -297,6 +316,7 @@ Handlers ShardingHandlers(bool member) {
   handlers.subtransaction = AtShardedSubtransaction;
   handlers.changes_distributed_tables = Forward<&ModuleHooks::has_changes>;
   AddSnapshotHandlers(handlers);
+  AddTriggerHandlers(handlers);
   if (member) {
     sharding::SetStandbyHandlers(handlers);
     sharding::WatchDirectChanges(handlers);

@@ -51,12 +51,12 @@ bool WritesOnlyAtGroups(const PlannedStmt* plan) {
   return true;
 }
 
-// PostgreSQL's executor needs a transaction id for these.
+// PostgreSQL's executor needs a transaction id unless the node "Distributed Upsert" is below.
 void RefuseLocalConflictHandling(void* plan) {
   const auto* modify = static_cast<const ModifyTable*>(plan);
-  if (plan != nullptr && IsA(plan, ModifyTable) &&
-      (modify->operation == CMD_MERGE || modify->onConflictAction != ONCONFLICT_NONE)) {
-    RaiseOutOfScope("run MERGE or ON CONFLICT");
+  if (plan != nullptr && IsA(plan, ModifyTable) && modify->onConflictAction != ONCONFLICT_NONE &&
+      !IsA(outerPlan(plan), CustomScan)) {
+    RaiseOutOfScope("run this ON CONFLICT");
   }
 }
 

@@ -3,20 +3,57 @@
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/participant.h"
 
+extern "C" {
+#include "tsearch/ts_type.h"
+}
+
 namespace pgquorum::sharding {
+namespace {
+
+// A search of stop words alone. A group of release 0.2.0 cannot receive one.
+bool IsEmptySearch(const ParamExternData& parameter) {
+  return !parameter.isnull &&
+         (parameter.ptype == TSQUERYOID ||
+          (parameter.ptype >= FirstNormalObjectId && getBaseType(parameter.ptype) == TSQUERYOID)) &&
+         DatumGetTSQuery(parameter.value)->size == 0;
+}
+
+const char* WithEmptySearch(const char* sql, int parameter) {
+  StringInfo text = makeStringInfo();
+  for (bool quoted = false; *sql != '\0';) {
+    char* end = nullptr;
+    if (*sql == '$' && !quoted && strtol(sql + 1, &end, 10) == parameter) {
+      appendStringInfoString(text, "(''::pg_catalog.tsquery)");
+      sql = end;
+    } else {
+      quoted = quoted != (*sql == '"');
+      appendStringInfoChar(text, *sql++);
+    }
+  }
+  return text->data;
+}
+
+}  // namespace
 
 void Fragment::Write(StringInfo out) const {
   const auto type_there = [this](Oid type) {
     return ordinary_tables != NIL ? type : StorageType(type);
   };
   Put(out, command, workers, counts_rows);
-  PutBytes(out, sql);
   const int count = parameters == nullptr ? 0 : parameters->numParams;
+  const auto is_spelled = [this](int i) {
+    return ordinary_tables == NIL && IsEmptySearch(parameters->params[i]);
+  };
+  const char* text = sql;
+  for (int i = 0; i < count; ++i) {
+    text = is_spelled(i) ? WithEmptySearch(text, i + 1) : text;
+  }
+  PutBytes(out, text);
   Put(out, count);
   for (int i = 0; i < count; ++i) {
     const ParamExternData& parameter = parameters->params[i];
     Put(out, type_there(parameter.ptype));
-    ValueCodec(parameter.ptype).Write(out, parameter.value, parameter.isnull);
+    ValueCodec(parameter.ptype).Write(out, parameter.value, parameter.isnull || is_spelled(i));
   }
   Put(out, list_length(column_types));
   for (int i = 0; i < list_length(column_types); ++i) {
@@ -44,6 +81,19 @@ Placement Placement::OfChunks(const ChunkSet& chunks) {
     }
   }
   return placement;
+}
+
+void Placement::Write(StringInfo out, int group) const {
+  for (Size chunk = 0, left = chunks.count(); left > 0; ++chunk) {
+    if (chunks[chunk] && GroupOfChunk(static_cast<int>(chunk)) == group) {
+      Put(out, true, chunk);
+    }
+    left -= chunks[chunk] ? 1 : 0;
+  }
+  if (chunks.none()) {
+    Put(out, true, kReferenceChunk);
+  }
+  Put(out, false);
 }
 
 void FragmentCursor::Begin(const Placement& placement) {
@@ -92,17 +142,10 @@ void FragmentCursor::SendInput(int input, PlanState* source, int key, int chunks
   }
 }
 
-void FragmentCursor::PutChunks(StringInfo out, int group) const {
-  for (Size chunk = 0, left = placement_.chunks.count(); left > 0; ++chunk) {
-    if (placement_.chunks[chunk] && GroupOfChunk(static_cast<int>(chunk)) == group) {
-      Put(out, true, chunk);
-    }
-    left -= placement_.chunks[chunk] ? 1 : 0;
-  }
-  if (placement_.chunks.none()) {
-    Put(out, true, kReferenceChunk);
-  }
-  Put(out, false);
+void FragmentCursor::OpenWith(const Placement& placement, std::string_view rows) {
+  Close();
+  placement_ = placement;
+  appendBinaryStringInfo(&rows_, rows.data(), static_cast<int>(rows.size()));
 }
 
 void FragmentCursor::Open(const Fragment& fragment, const GroupSnapshot& snapshot) {
@@ -110,7 +153,7 @@ void FragmentCursor::Open(const Fragment& fragment, const GroupSnapshot& snapsho
     StringInfo out = At(group).Queue(fragment.writes ? Access::kWrite : Access::kRead);
     Put(out, Op::kOpen, number_, snapshot.number());
     fragment.Write(out);
-    PutChunks(out, group);
+    placement_.Write(out, group);
     // In order, or two such statements would deadlock.
     if (fragment.writes) {
       Receive(GroupSet::Of(group));

@@ -40,6 +40,8 @@ struct Placement {
     return OfChunks(~ChunkSet() >> static_cast<Size>(kMaxChunks - count));
   }
   static Placement OfReference(int group) { return {{}, GroupSet::Of(group)}; }
+  // The chunks at this group.
+  void Write(StringInfo out, int group) const;
 
   ChunkSet chunks;
   GroupSet groups;
@@ -54,15 +56,16 @@ class FragmentCursor {
   // Before Open(): all rows of `source`, by the hash of column `key`, or to all groups for 0.
   void SendInput(int input, PlanState* source, int key, int chunks);
   void Open(const Fragment& fragment, const GroupSnapshot& snapshot);
+  // In place of both, with rows that were read before.
+  void OpenWith(const Placement& placement, std::string_view rows);
   // False after the last row. The bytes are valid until the next call.
   bool Next(std::string_view& row);
   void Close();
 
   const Placement& placement() const { return placement_; }
-  const ScanCounters& counters() const { return counters_; }
+  ScanCounters& counters() { return counters_; }
 
  private:
-  void PutChunks(StringInfo out, int group) const;
   void Receive(GroupSet groups);
 
   int number_ = 0;

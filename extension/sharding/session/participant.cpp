@@ -14,6 +14,7 @@ constexpr long kRollbackMs = 10'000;
 
 std::array<Participant, kMaxGroups> g_participants;
 GroupSet g_joined;
+GroupSet g_sent_first;
 
 const char* BeginStatement() {
   return IsolationIsSerializable()     ? "BEGIN ISOLATION LEVEL SERIALIZABLE;"
@@ -365,7 +366,7 @@ void ResetParticipants() {
   for (const int group : g_joined) {
     At(group).FinishReset();
   }
-  g_joined = {};
+  g_joined = g_sent_first = {};
 }
 
 void DisconnectGroups() {
@@ -374,7 +375,14 @@ void DisconnectGroups() {
   }
 }
 
+void SendFirst(int group) {
+  g_sent_first = GroupSet::Of(group);
+}
+
 void Exchange(GroupSet groups) {
+  if (!g_sent_first.empty()) {
+    Exchange(std::exchange(g_sent_first, {}));
+  }
   GroupSet asked;
   for (const int group : groups) {
     if (At(group).has_queue()) {

@@ -95,6 +95,8 @@ void DisconnectGroups();
 
 // Sends the queues of these groups at once, and waits for all.
 void Exchange(GroupSet groups);
+// What is queued for this group must be answered before any other queue is sent.
+void SendFirst(int group);
 StringInfoData Call(int group);
 // Runs a statement in the transaction, and returns its first value or null.
 char* RunSql(int group, const char* sql, Access access = Access::kWrite);

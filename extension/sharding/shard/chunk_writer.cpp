@@ -7,6 +7,7 @@
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
+#include "access/genam.h"
 #include "access/heapam.h"
 #include "commands/trigger.h"
 #include "storage/bufmgr.h"
@@ -18,6 +19,13 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
+
+bool g_last_try_succeeded = false;  // of any chunk
+
+void RaiseConcurrentUpdate() {
+  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                  errmsg("could not serialize access due to concurrent update")));
+}
 
 void PutOutcome(StringInfo out, TM_Result result, const TM_FailureData& failure) {
   Put(out, result, failure.cmax, failure.traversed);
@@ -122,8 +130,7 @@ bool ChunkWriter::InsertIfAbsent(Snapshot transaction_snapshot) {
   FetchVersion(conflict);
   if (transaction_snapshot != nullptr && !IsOwnVersion(old_) &&
       !table_tuple_satisfies_snapshot(relation_, old_, transaction_snapshot)) {
-    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                    errmsg("could not serialize access due to concurrent update")));
+    RaiseConcurrentUpdate();
   }
   return false;
 }
@@ -152,21 +159,31 @@ bool ChunkWriter::Upsert(StringInfo in, StringInfo out, int lock, Snapshot trans
   return false;
 }
 
-void ChunkWriter::RunQueued(Op op, StringInfo in) {
+void ChunkWriter::RunQueued(Op op, StringInfo in, Snapshot transaction_snapshot) {
   const int number = GetBetween(in, 0, kMaxNumberedRows);
   if (op == Op::kQueuedInsert) {
     const TupleTableSlot* row = Append(GetBytes(in));
     Flush();
     return RememberTid(number, row->tts_tid);
   }
-  const ItemPointerData tid = FetchVersion(GetTid(in));
-  const std::string_view row = GetBytes(in);
   TM_FailureData failure = {};
   LockTupleMode mode = LockTupleExclusive;
-  if (Change(tid, row, InvalidSnapshot, failure, mode) != TM_Ok) {
+  const TM_Result result = ChangeAsTold(in, transaction_snapshot, failure, mode);
+  if (result == TM_Updated && transaction_snapshot != nullptr) {
+    RaiseConcurrentUpdate();  // by the crosscheck
+  } else if (result != TM_Ok) {
     elog(ERROR, "a row has changed although the statement had locked it");
   }
-  RememberTid(row.data() == nullptr ? 0 : number, new_->tts_tid);
+  RememberTid(number, new_->tts_tid);
+}
+
+TM_Result ChunkWriter::ChangeAsTold(StringInfo in, Snapshot transaction_snapshot,
+                                    TM_FailureData& failure, LockTupleMode& mode) {
+  const ItemPointerData tid = FetchVersion(GetTid(in));
+  const int flags = Get(in);
+  Snapshot crosscheck =
+      (flags & kCrosscheck) != 0 && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;
+  return Change(tid, GetBytes(in), crosscheck, failure, mode, (flags & kLeavesPartition) != 0);
 }
 
 TM_Result ChunkWriter::Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
@@ -196,6 +213,59 @@ void ChunkWriter::Lock(StringInfo in, StringInfo out) {
     PutTid(out, tid);
     codec_.WriteSized(out, old_);
   }
+}
+
+void ChunkWriter::TryLock(Op op, StringInfo in, StringInfo out) {
+  ItemPointerData tid = op == Op::kTryLock ? GetTid(in) : ItemPointerData();
+  const std::string_view row = op == Op::kTryLock ? "" : GetBytes(in);
+  const auto mode =
+      static_cast<LockTupleMode>(GetBetween(in, LockTupleKeyShare, LockTupleExclusive));
+  if (Get<bool>(in) && !g_last_try_succeeded) {
+    return Put(out, TM_BeingModified, InvalidCommandId, false);
+  }
+  if (op == Op::kTryLockCopy && !FindByPrimaryKey(row)) {
+    g_last_try_succeeded = false;
+    return Put(out, TM_Deleted, InvalidCommandId, false);
+  }
+  tid = op == Op::kTryLock ? FetchVersion(tid) : old_->tts_tid;
+  const bool own = IsOwnVersion(old_);
+  TM_FailureData failure = {};
+  // Only the weakest mode can be had beside an update.
+  const TM_Result result = table_tuple_lock(
+      relation_, &tid, GetActiveSnapshot(), old_, command_, mode, LockWaitSkip,
+      mode == LockTupleKeyShare ? TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS : 0, &failure);
+  g_last_try_succeeded = result == TM_Ok || result == TM_SelfModified;
+  Put(out, result, failure.cmax, own);
+}
+
+bool ChunkWriter::FindByPrimaryKey(std::string_view row) {
+  const Oid id = RelationGetReplicaIndex(relation_);
+  if (!OidIsValid(id)) {
+    return false;
+  }
+  codec_.Read(row, new_);
+  Relation index = index_open(id, RowExclusiveLock);
+  const int count = IndexRelationGetNumberOfKeyAttributes(index);
+  auto* keys = NewArray<ScanKeyData>(count);
+  for (int i = 0; i < count; ++i) {
+    const AttrNumber column = index->rd_index->indkey.values[i];
+    const Oid equals = get_opfamily_member(index->rd_opfamily[i], index->rd_opcintype[i],
+                                           index->rd_opcintype[i], BTEqualStrategyNumber);
+    if (new_->tts_isnull[column - 1]) {
+      elog(ERROR, "a primary key is null");
+    }
+    ScanKeyEntryInitialize(&keys[i], 0, column, BTEqualStrategyNumber, InvalidOid,
+                           index->rd_indcollation[i], get_opcode(equals),
+                           new_->tts_values[column - 1]);
+  }
+  SysScanDesc scan = systable_beginscan(relation_, id, true, SnapshotSelf, count, keys);
+  HeapTuple found = systable_getnext(scan);
+  if (found != nullptr) {
+    FetchVersion(found->t_self);
+  }
+  systable_endscan(scan);
+  index_close(index, NoLock);
+  return found != nullptr;
 }
 
 // By its bytes: a type may have no equality, or one for values that differ.
@@ -261,27 +331,24 @@ void ChunkWriter::Run(Op op, StringInfo in, StringInfo out, Snapshot transaction
       return;
     case Op::kUpsertAndLock: {
       const int lock = GetBetween(in, kNoRowLock, LockTupleExclusive);
-      return Put(out, Upsert(in, out, lock, transaction_snapshot));
+      const bool locked = Upsert(in, out, lock, transaction_snapshot);
+      return Put(out, locked, locked && IsOwnVersion(old_));
     }
     case Op::kQueuedInsert:
     case Op::kQueuedChange:
-      return RunQueued(op, in);
+      return RunQueued(op, in, transaction_snapshot);
     case Op::kChange: {
-      const ItemPointerData tid = FetchVersion(GetTid(in));
-      const int flags = Get(in);
-      Snapshot crosscheck =
-          (flags & kCrosscheck) != 0 && !IsOwnVersion(old_) ? transaction_snapshot : nullptr;
       TM_FailureData failure = {};
       LockTupleMode mode = LockTupleExclusive;
-      PutOutcome(
-          out,
-          Change(tid, GetBytes(in), crosscheck, failure, mode, (flags & kLeavesPartition) != 0),
-          failure);
+      PutOutcome(out, ChangeAsTold(in, transaction_snapshot, failure, mode), failure);
       Put(out, mode);
       return PutTid(out, new_->tts_tid);
     }
     case Op::kLock:
       return Lock(in, out);
+    case Op::kTryLock:
+    case Op::kTryLockCopy:
+      return TryLock(op, in, out);
     case Op::kMirror:
       return Mirror(in);
     default:

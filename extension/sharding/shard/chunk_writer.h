@@ -28,13 +28,18 @@ class ChunkWriter {
   bool InsertIfAbsent(Snapshot transaction_snapshot);
   // True if it has locked a conflicting row.
   bool Upsert(StringInfo in, StringInfo out, int lock, Snapshot transaction_snapshot);
-  void RunQueued(Op op, StringInfo in);
+  void RunQueued(Op op, StringInfo in, Snapshot transaction_snapshot);
+  // Reads the tid, the flags and the row.
+  TM_Result ChangeAsTold(StringInfo in, Snapshot transaction_snapshot, TM_FailureData& failure,
+                         LockTupleMode& mode);
   // Deletes the row if `row` is null.
   TM_Result Change(ItemPointerData tid, std::string_view row, Snapshot crosscheck,
                    TM_FailureData& failure, LockTupleMode& mode, bool leaves_partition = false);
   void Lock(StringInfo in, StringInfo out);
+  void TryLock(Op op, StringInfo in, StringInfo out);
   void Mirror(StringInfo in);
   // Into old_.
+  bool FindByPrimaryKey(std::string_view row);
   bool FindImage(std::string_view row);
   // Into old_. The heap's functions trust a tid.
   ItemPointerData FetchVersion(ItemPointerData tid);

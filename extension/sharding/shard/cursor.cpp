@@ -1,10 +1,11 @@
 #include "extension/sharding/shard/cursor.h"
 
+#include "extension/sharding/plan/group_objects.h"
 #include "extension/sharding/shard/branches.h"
+#include "extension/sharding/shard/load.h"
 #include "extension/sharding/shard/ownership.h"
 #include "extension/sharding/shard/plans.h"
 #include "pgcommon/compat_executor.h"
-#include "extension/sharding/shard/load.h"
 
 extern "C" {
 #include "parser/parse_coerce.h"
@@ -245,13 +246,14 @@ void ShardCursor::RunChunk(int chunk) {
   ResourceOwner owner = reusable ? CurrentResourceOwner : nullptr;
   ErrorContextCallback planning = {error_context_stack, BlameMove, nullptr};
   error_context_stack = &planning;
-  CachedPlan* plan = GetCachedPlan(FragmentPlan(sql_, parameters_, chunk, inputs, reusable),
-                                   parameters_, owner, inputs);
+  CachedPlanSource* source = FragmentPlan(sql_, parameters_, chunk, inputs, reusable);
+  CachedPlan* plan = GetCachedPlan(source, parameters_, owner, inputs);
   error_context_stack = planning.previous;
   if (list_length(plan->stmt_list) != 1 ||
       linitial_node(PlannedStmt, plan->stmt_list)->commandType == CMD_UTILITY) {
     elog(ERROR, "a fragment is one query");
   }
+  RequireOriginalConfigurations(sql_, source->query_list);
   if (chunk == kNoChunk) {
     RequireTables(linitial_node(PlannedStmt, plan->stmt_list), ordinary_tables_);
   } else {
@@ -262,6 +264,16 @@ void ShardCursor::RunChunk(int chunk) {
   if (!reusable) {
     AtEOXact_GUC(true, level);
   }
+}
+
+void ShardCursor::LookUp(StringInfo in, Snapshot snapshot, StringInfo out) {
+  Open(in, snapshot);
+  StringInfoData batch = {};
+  if (out->len <= kLookupBytes) {
+    InContext(context_, [&] { initStringInfo(&batch); });
+    Fetch(&batch);
+  }
+  PutBytes(out, BytesOf(batch));
 }
 
 bool ShardCursor::Fetch(StringInfo out) {

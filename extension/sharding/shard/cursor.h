@@ -22,6 +22,8 @@ class ShardCursor {
   void Open(StringInfo in, Snapshot snapshot);
   // Appends a batch. True if more will follow.
   bool Fetch(StringInfo out);
+  // Both, for Op::kLookUp.
+  void LookUp(StringInfo in, Snapshot snapshot, StringInfo out);
   bool wrote() const { return wrote_; }
 
  private:

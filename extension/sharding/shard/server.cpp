@@ -181,6 +181,10 @@ class Request {
       case Op::kOpen:
         CursorToFill(number)->Open(in_, SnapshotOf(Get(in_)));
         return Fetch(number);
+      case Op::kLookUp:
+        CursorToFill(number)->LookUp(in_, SnapshotOf(Get(in_)), out_);
+        wrote_ = wrote_ || HeldAs(number, &Held::cursor)->wrote();
+        return ReleaseHeld(number);
       case Op::kFetch:
         return Fetch(number);
       case Op::kSql:

@@ -4,7 +4,10 @@
 
 extern "C" {
 #include "access/amapi.h"
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/relscan.h"
+#include "utils/fmgroids.h"
 }
 
 namespace pgquorum::sharding {
@@ -42,20 +45,42 @@ bool SearchArbiter(IndexScanDesc scan, ScanDirection direction) {
   return true;
 }
 
+void KeepIndexEmpty(Oid id) {
+  Relation index = index_open(id, RowExclusiveLock);
+  // Each cache entry has its own copy of the routine, and keeps it while it is open.
+  index->rd_indam->aminsert = SkipEntry;
+  if (index->rd_index->indisunique) {
+    index->rd_indam->amgettuple = SearchArbiter;
+  }
+  index_close(index, NoLock);
+}
+
 }  // namespace
 
 void KeepIndexesEmpty(Relation table) {
   List* indexes = RelationGetIndexList(table);
   for (int i = 0; i < list_length(indexes); ++i) {
-    Relation index = index_open(list_nth_oid(indexes, i), RowExclusiveLock);
-    // Each cache entry has its own copy of the routine, and keeps it while it is open.
-    index->rd_indam->aminsert = SkipEntry;
-    if (index->rd_index->indisunique) {
-      index->rd_indam->amgettuple = SearchArbiter;
-    }
-    index_close(index, NoLock);
+    KeepIndexEmpty(list_nth_oid(indexes, i));
   }
   list_free(indexes);
+}
+
+void KeepDeadIndexesEmpty(Relation table) {
+  ScanKeyData key;
+  ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ,
+              ObjectIdGetDatum(table->rd_id));
+  Relation catalog = table_open(IndexRelationId, AccessShareLock);
+  SysScanDesc scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, nullptr, 1, &key);
+  while (HeapTuple row = systable_getnext(scan)) {
+    const Oid index = reinterpret_cast<Form_pg_index>(GETSTRUCT(row))->indexrelid;
+    LOCKTAG tag;
+    SET_LOCKTAG_RELATION(tag, MyDatabaseId, index);
+    if (compat::HoldsLock(tag, RowExclusiveLock)) {
+      KeepIndexEmpty(index);
+    }
+  }
+  systable_endscan(scan);
+  table_close(catalog, AccessShareLock);
 }
 
 void PrepareUpserts(EState* executor) {

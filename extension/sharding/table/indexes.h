@@ -11,6 +11,8 @@ namespace pgquorum::sharding {
 
 // For the indexes that the executor has open.
 void KeepIndexesEmpty(Relation table);
+// Also for those that DROP INDEX CONCURRENTLY has taken off the table's list since.
+void KeepDeadIndexesEmpty(Relation table);
 // When the executor has started.
 void PrepareUpserts(EState* executor);
 // The executor opens a partition only when a row goes there.

@@ -1,17 +1,21 @@
 #include "extension/sharding/table/parent_locks.h"
 
+#include "extension/sharding/table/pruning.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/row_versions.h"
+#include "extension/sharding/table/table_requests.h"
+#include "extension/sharding/table/write_history.h"
 
 extern "C" {
 #include "catalog/pg_am.h"
 #include "catalog/pg_constraint.h"
-#include "executor/spi.h"
 #include "utils/array.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 }
 
 #include <algorithm>
+#include <span>
 
 namespace pgquorum::sharding {
 namespace {
@@ -22,8 +26,8 @@ constexpr int64 kChildBytes = int64{16} * kBatchBytes;
 
 struct Child {
   int64 position;
-  Datum* values;
-  bool* nulls;
+  TupleTableSlot* row;
+  TupleTableSlot* checked;  // the version before it, if its keys need no new check
   int unchecked_keys;
 };
 
@@ -40,27 +44,48 @@ struct CheckedRows {
 
 List* g_checked_rows = NIL;
 
+FormData_pg_constraint ConstraintOf(Oid constraint) {
+  HeapTuple row = SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint));
+  if (row == nullptr) {
+    return {};
+  }
+  const FormData_pg_constraint form = *reinterpret_cast<Form_pg_constraint>(GETSTRUCT(row));
+  ReleaseSysCache(row);
+  return form;
+}
+
 // One foreign key. Its query takes an array for each column, and returns the subscripts of the keys
 // that it has locked.
 class ParentLookup {
  public:
-  ParentLookup(Relation child, const ForeignKeyCacheInfo& key)
-      : child_(child), key_(key), parent_(table_open(key.confrelid, RowShareLock)) {}
+  ParentLookup(Relation child, const ForeignKeyCacheInfo& key) : child_(child), key_(key) {}
 
-  void Run(const List* rows) {
+  void Run(const List* children) {
     List* asking = NIL;
-    for (Child* row : Each<Child>(rows)) {
-      const auto nulls = std::count_if(key_.conkey, key_.conkey + key_.nkeys,
-                                       [row](int column) { return row->nulls[column - 1]; });
-      if (nulls == 0) {
-        asking = lappend(asking, row);
-      } else if (nulls == key_.nkeys || AllowsSomeNulls()) {
-        --row->unchecked_keys;
+    for (Child* child : Each<Child>(children)) {
+      const std::span columns(key_.conkey, key_.conkey + key_.nkeys);
+      const auto nulls = std::ranges::count_if(
+          columns, [child](int column) { return child->row->tts_isnull[column - 1]; });
+      const bool same =
+          child->checked != nullptr && std::ranges::all_of(columns, [child](int column) {
+            return HasSameValue(child->checked, child->row, column);
+          });
+      if (nulls == 0 && !same) {
+        asking = lappend(asking, child);
+      } else if (nulls == 0 || nulls == key_.nkeys ||
+                 ConstraintOf(key_.conoid).confmatchtype == FKCONSTR_MATCH_SIMPLE) {
+        --child->unchecked_keys;
       }
     }
-    if (asking != NIL && HasPlainEquality()) {
+    if (asking == NIL) {
+      return;
+    }
+    parent_ = table_open(key_.confrelid, RowShareLock);
+    if (HasPlainEquality(child_, parent_, key_)) {
       if (const std::optional<Table> table = FindTable(key_.confrelid)) {
         LockAtGroups(*table, asking);
+      } else if (const std::optional<Table> leaf = DistributionOfParent(key_.confrelid)) {
+        LockInPartitions(leaf->key, asking);
       } else if (parent_->rd_rel->relkind == RELKIND_RELATION &&
                  parent_->rd_rel->relam == HEAP_TABLE_AM_OID) {
         LockHere(asking);
@@ -75,25 +100,6 @@ class ParentLookup {
   }
   const FormData_pg_attribute& ParentColumn(int i) const {
     return *TupleDescAttr(parent_->rd_att, key_.confkey[i] - 1);
-  }
-
-  bool AllowsSomeNulls() const {
-    HeapTuple row = SearchSysCache1(CONSTROID, ObjectIdGetDatum(key_.conoid));
-    const char match = reinterpret_cast<Form_pg_constraint>(GETSTRUCT(row))->confmatchtype;
-    ReleaseSysCache(row);
-    return match == FKCONSTR_MATCH_SIMPLE;
-  }
-
-  // Whether "=" means the key's own operators, here and at a group.
-  bool HasPlainEquality() const {
-    for (int i = 0; i < key_.nkeys; ++i) {
-      const Oid family = HashFamily(TypeOf(i));
-      if (!OidIsValid(family) || family != HashFamily(ParentColumn(i).atttypid) ||
-          !op_in_opfamily(key_.conpfeqop[i], family) || !OidIsValid(get_array_type(TypeOf(i)))) {
-        return false;
-      }
-    }
-    return true;
   }
 
   const char* QueryOn(const char* table) const {
@@ -118,8 +124,9 @@ class ParentLookup {
     for (int i = 0; i < key_.nkeys; ++i) {
       const Oid type = TypeOf(i);
       ArrayBuildState* array = initArrayResult(type, CurrentMemoryContext, false);
-      for (const Child* row : Each<Child>(rows)) {
-        accumArrayResult(array, row->values[key_.conkey[i] - 1], false, type, CurrentMemoryContext);
+      for (const Child* child : Each<Child>(rows)) {
+        accumArrayResult(array, child->row->tts_values[key_.conkey[i] - 1], false, type,
+                         CurrentMemoryContext);
       }
       arrays->params[i] = {makeArrayResult(array, CurrentMemoryContext), false, PARAM_FLAG_CONST,
                            get_array_type(type)};
@@ -138,6 +145,37 @@ class ParentLookup {
     }
   }
 
+  // A key includes the partition key, so only one partition can have it.
+  void LockInPartitions(int distribution_key, List* rows) const {
+    // PostgreSQL's check then reads with another snapshot than the transaction's.
+    if (IsolationUsesXactSnapshot()) {
+      return;
+    }
+    const ParamListInfoData* arrays = KeysOf(rows);
+    List* conditions = NIL;
+    for (int i = 0; i < key_.nkeys; ++i) {
+      const FormData_pg_attribute& column = ParentColumn(i);
+      ScalarArrayOpExpr* among = makeNode(ScalarArrayOpExpr);
+      among->opno = key_.conpfeqop[i];
+      among->useOr = true;
+      among->inputcollid = column.attcollation;
+      among->args = list_make2(
+          makeVar(1, column.attnum, column.atttypid, column.atttypmod, column.attcollation, 0),
+          makeConst(arrays->params[i].ptype, -1, column.attcollation, -1, arrays->params[i].value,
+                    false, false));
+      conditions = lappend(conditions, among);
+    }
+    PushActiveSnapshot(GetLatestSnapshot());  // leaves out a partition that is being detached
+    const List* leaves = PrunedPartitions(parent_, conditions, RowShareLock);
+    PopActiveSnapshot();
+    for (int i = 0; i < list_length(leaves); ++i) {
+      if (std::optional<Table> table = FindTable(list_nth_oid(leaves, i))) {
+        table->key = distribution_key;
+        LockAtGroups(*table, rows);
+      }
+    }
+  }
+
   void LockAtGroups(const Table& table, List* rows) const {
     GroupSnapshot* snapshot = GroupSnapshot::Make(false);
     if (table.is_reference()) {
@@ -153,10 +191,10 @@ class ParentLookup {
     const KeyHash hash(TypeOf(place), table.chunks);
     std::array<List*, kMaxChunks> by_chunk = {};
     ChunkSet chunks;
-    for (Child* row : Each<Child>(rows)) {
+    for (Child* child : Each<Child>(rows)) {
       const auto chunk =
-          static_cast<Size>(hash.ChunkOf(row->values[key_.conkey[place] - 1], false));
-      by_chunk[chunk] = lappend(by_chunk[chunk], row);
+          static_cast<Size>(hash.ChunkOf(child->row->tts_values[key_.conkey[place] - 1], false));
+      by_chunk[chunk] = lappend(by_chunk[chunk], child);
       chunks.set(chunk);
     }
     snapshot->Need(Placement::OfChunks(chunks).groups);
@@ -186,77 +224,77 @@ class ParentLookup {
     }
   }
 
-  // With the rights of PostgreSQL's check. An abort restores the user.
   void LockHere(List* rows) const {
-    Oid user = InvalidOid;
-    int security = 0;
-    GetUserIdAndSecContext(&user, &security);
-    SetUserIdAndSecContext(parent_->rd_rel->relowner,
-                           security | SECURITY_LOCAL_USERID_CHANGE | SECURITY_NOFORCE_RLS);
-    SPI_connect();
-    SPIExecuteOptions options = {};
-    options.params = KeysOf(rows);
-    const char* name = quote_qualified_identifier(get_namespace_name(RelationGetNamespace(parent_)),
-                                                  RelationGetRelationName(parent_));
-    const bool ran = SPI_execute_extended(QueryOn(name), &options) == SPI_OK_SELECT;
-    for (uint64 i = 0; ran && i < SPI_processed; ++i) {
-      bool is_null = false;
-      MarkFound(rows, SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null));
-    }
-    SPI_finish();
-    SetUserIdAndSecContext(user, security);
+    AsForeignKeyOf(parent_, [&] {
+      SPIExecuteOptions options = {};
+      options.params = KeysOf(rows);
+      const char* name = quote_qualified_identifier(
+          get_namespace_name(RelationGetNamespace(parent_)), RelationGetRelationName(parent_));
+      const bool ran = SPI_execute_extended(QueryOn(name), &options) == SPI_OK_SELECT;
+      for (uint64 i = 0; ran && i < SPI_processed; ++i) {
+        bool is_null = false;
+        MarkFound(rows, SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null));
+      }
+    });
   }
 
   Relation child_;
   const ForeignKeyCacheInfo& key_;
-  Relation parent_;
+  Relation parent_ = nullptr;
 };
 
 // From `position` on, which it advances. Another subtransaction's rows may have other columns.
 List* ReadChildren(Relation relation, int keys, int64& position) {
-  const int64 end = Min(EndOfKeptRows(), position + kChildBytes);
-  const int columns = relation->rd_att->natts;
-  TupleTableSlot* slot = MakeSingleTupleTableSlot(relation->rd_att, &TTSOpsVirtual);
-  RowCodec codec(relation->rd_att);
+  int64 end = position + kChildBytes;
+  TupleDesc columns = CreateTupleDescCopy(relation->rd_att);
+  RowCodec codec(columns);
+  const auto decode = [&](std::string_view row) {
+    TupleTableSlot* slot = MakeSingleTupleTableSlot(columns, &TTSOpsVirtual);
+    codec.Read(row, slot);
+    return slot;
+  };
   StringInfo buffer = makeStringInfo();
   SubTransactionId subtransaction = InvalidSubTransactionId;
   List* rows = NIL;
-  for (int seen = 0; seen < kChildRows && position < end; ++seen) {
+  for (int seen = 0; seen < kChildRows && position < Min(end, EndOfKeptRows()); ++seen) {
     const int64 own = position;
     const RowVersion version = ReadKeptRow(position, buffer);
-    const bool inserted = version.inserted_into == relation->rd_id;
-    if (seen == 0 && !inserted) {
+    const bool written = version.written_to == relation->rd_id && !version.is_deletion();
+    if (seen == 0 && !written) {
       break;
     }
     subtransaction = seen == 0 ? version.subtransaction : subtransaction;
-    if (inserted && version.subtransaction != subtransaction) {
+    if (written && version.subtransaction != subtransaction) {
       position = own;
       break;
     }
-    if (inserted) {
-      codec.Read(version.row, slot);
-      auto* row = New<Child>();
-      *row = {own, NewArray<Datum>(columns), NewArray<bool>(columns), keys};
-      std::copy_n(slot->tts_values, columns, row->values);
-      std::copy_n(slot->tts_isnull, columns, row->nulls);
-      rows = lappend(rows, row);
+    if (written) {
+      Child* child = &(*New<Child>() = {own, decode(version.row), nullptr, keys});
+      if (int64 before = version.replaces; before != kNoKeptRow) {
+        const RowVersion old = ReadKeptRow(before, buffer);
+        child->checked = MayBeOwnVersion(relation->rd_id, old) ? nullptr : decode(old.row);
+        end -= static_cast<int64>(old.row.size());
+      }
+      rows = lappend(rows, child);
     }
   }
-  ExecDropSingleTupleTableSlot(slot);
   return rows;
 }
 
-void CheckBatch(CheckedRows& batch, int64 position) {
+// `remote`: PostgreSQL's check would ask a group even if all parents are ordinary tables.
+void CheckBatch(CheckedRows& batch, int64 position, bool remote) {
   Relation relation = table_open(batch.relation, NoLock);
-  const List* keys = Copy(RelationGetFKeyList(relation));
-  bool remote = false;
-  bool partitioned = false;
-  for (const ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(keys)) {
-    remote = remote || FindTable(key->confrelid);
-    partitioned = partitioned || get_rel_relkind(key->confrelid) == RELKIND_PARTITIONED_TABLE;
+  List* keys = NIL;
+  for (ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(Copy(RelationGetFKeyList(relation)))) {
+    remote = remote || FindTable(key->confrelid) ||
+             list_member_oid(PartitionedRelations(), key->confrelid);
+    // A key is listed again for each partition of its parent.
+    if (ConstraintOf(ConstraintOf(key->conoid).conparentid).conrelid != batch.relation) {
+      keys = lappend(keys, key);
+    }
   }
   int64 end = position;
-  const List* rows = remote && !partitioned ? ReadChildren(relation, list_length(keys), end) : NIL;
+  const List* rows = remote ? ReadChildren(relation, list_length(keys), end) : NIL;
   if (list_length(rows) > 1) {
     CommandCounterIncrement();  // the statement may have inserted the parents too
     for (const ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(keys)) {
@@ -303,10 +341,25 @@ bool HasLockedParents(Oid relation, const ItemPointerData& row) {
   const int64 position = PositionOf(row);
   if (position < batch.begin || position >= batch.end) {
     MemoryContext scratch = NewContext(CurrentMemoryContext);
-    InContext(scratch, [&] { CheckBatch(batch, position); });
+    InContext(scratch, [&] { CheckBatch(batch, position, MayBeReplaced(row)); });
     MemoryContextDelete(scratch);
   }
   return std::binary_search(batch.passed, batch.passed + batch.count, position);
+}
+
+bool HasPlainEquality(Relation child, Relation parent, const ForeignKeyCacheInfo& key) {
+  for (int i = 0; i < key.nkeys; ++i) {
+    const FormData_pg_attribute* own = TupleDescAttr(child->rd_att, key.conkey[i] - 1);
+    const FormData_pg_attribute* other = TupleDescAttr(parent->rd_att, key.confkey[i] - 1);
+    const Oid family = HashFamily(own->atttypid);
+    if (!OidIsValid(family) || family != HashFamily(other->atttypid) ||
+        !op_in_opfamily(key.conpfeqop[i], family) ||
+        Max(own->attcollation, other->attcollation) >= FirstNormalObjectId ||
+        !OidIsValid(get_array_type(getBaseType(own->atttypid)))) {
+      return false;
+    }
+  }
+  return true;
 }
 
 void ForgetLockedParents() {

@@ -21,7 +21,8 @@ ItemPointerData KeepRow(const RowVersion& version) {
   Put(&record, version.group);
   PutTid(&record, version.tid);
   PutBytes(&record, version.row);
-  Put(&record, version.lock, version.read_by, version.inserted_into, version.subtransaction);
+  Put(&record, version.lock, version.read_by, version.origin, version.written_to,
+      version.written_by, version.replaces >> 32, version.replaces, version.subtransaction);
   const int64 position = g_kept_rows->Append(BytesOf(record));
   pfree(record.data);
   const int64 block = position / kOffsets;
@@ -54,7 +55,10 @@ RowVersion ReadKeptRow(int64& position, StringInfo buffer) {
           GetBytes(buffer),
           Get(buffer),
           Get<CommandId>(buffer),
+          Get<RowOrigin>(buffer),
           Get<Oid>(buffer),
+          Get<CommandId>(buffer),
+          pq_getmsgint64(buffer),
           Get<SubTransactionId>(buffer)};
 }
 

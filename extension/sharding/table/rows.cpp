@@ -4,41 +4,35 @@
 #include "extension/sharding/locks.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/snapshot.h"
+#include "extension/sharding/shard/numbered_rows.h"
+#include "extension/sharding/table/copy_state.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/indexes.h"
-#include "extension/sharding/shard/numbered_rows.h"
 #include "extension/sharding/table/parent_locks.h"
+#include "extension/sharding/table/removed_keys.h"
 #include "extension/sharding/table/row_locks.h"
+#include "extension/sharding/table/table_requests.h"
 #include "extension/sharding/table/write_history.h"
 #include "pgcommon/compat_executor.h"
 
 extern "C" {
 #include "pgstat.h"
-#include "utils/datum.h"
 }
 
 #include "pgcommon/compat_access.h"
 
 #include <algorithm>
-#include <bitset>
 #include <span>
 
 namespace pgquorum::sharding {
 namespace {
 
 int g_numbered = 0;  // rows of this transaction
+bool g_merged = false;
 
-class TableWriter {
+class TableWriter : TableRequests {
  public:
-  TableWriter(Relation relation, CommandId command)
-      : relation_(relation),
-        table_(TableOf(relation)),
-        command_(command),
-        codec_(relation->rd_att) {
-    if (!table_.is_reference()) {
-      hash_ = KeyHash(TupleDescAttr(relation->rd_att, table_.key - 1)->atttypid, table_.chunks);
-    }
-  }
+  using TableRequests::TableRequests;
 
   void Insert(std::span<TupleTableSlot*> rows) {
     const TriggerDesc* triggers = relation_->trigdesc;
@@ -51,7 +45,7 @@ class TableWriter {
       PinChunks(LockKind::kAllChunks);
     }
     GroupSet asked;
-    bool flush = table_.is_reference();
+    bool flush = false;
     const bool has_numbers = g_numbered <= kMaxNumberedRows - std::ssize(rows);
     for (TupleTableSlot* row : rows) {
       const int group = GroupOf(row);
@@ -61,7 +55,7 @@ class TableWriter {
       if (needs_tids && has_numbers && TakesBatches(group)) {
         out = Begin(Op::kQueuedInsert, group);
         Put(out, ++g_numbered);
-        row->tts_tid = KeepNew(group, NumberedTid(g_numbered), row);
+        row->tts_tid = Keep(group, NumberedTid(g_numbered), row);
       } else {
         out = Begin(needs_tids ? Op::kInsert : Op::kAppend, group);
         asked = needs_tids ? asked | GroupSet::Of(group) : asked;
@@ -75,26 +69,31 @@ class TableWriter {
     for (const int group : asked) {
       StringInfoData reply = At(group).link().Reply();
       for (TupleTableSlot* row : rows) {
-        row->tts_tid = GroupOf(row) == group ? KeepNew(group, GetTid(&reply), row) : row->tts_tid;
+        row->tts_tid = GroupOf(row) == group ? Keep(group, GetTid(&reply), row) : row->tts_tid;
       }
     }
     AfterInsert(rows);
   }
 
-  UpsertedRow Upsert(TupleTableSlot* row, const List* arbiters) {
-    const int group = GroupOf(row);
-    PutUpsert(Begin(Op::kUpsert, group), row, arbiters);
+  void Upsert(UpsertedRow& row, const List* arbiters) {
+    const int group = GroupOf(row.row);
+    PutUpsert(Begin(Op::kUpsert, group), row.row, arbiters);
     StringInfoData reply = Call(group);
-    return AfterUpsert(row, {group, GetTid(&reply), GetBytes(&reply)});
+    AfterUpsert(row, {group, GetTid(&reply), GetBytes(&reply)});
   }
 
-  Size UpsertAhead(std::span<UpsertedRow> rows, const List* arbiters, int lock) {
+  Size UpsertAhead(std::span<UpsertedRow> rows, int lock, bool shares_table) {
+    const List* arbiters = rows[0].target->ri_onConflictArbiterIndexes;
     const int group = GroupOf(rows[0].row);
     if (!TakesBatches(group)) {
+      // Release 0.2.0 wants an arbiter, and takes all indexes if it has none of that name.
+      Upsert(rows[0], arbiters != NIL ? arbiters : list_make1_oid(InvalidOid));
       return 1;
     }
     Size count = 0;
-    for (; count < rows.size() && GroupOf(rows[count].row) == group; ++count) {
+    for (; count < rows.size() && rows[count].target == rows[0].target &&
+           GroupOf(rows[count].row) == group;
+         ++count) {
       StringInfo out = Begin(Op::kUpsertAndLock, group);
       Put(out, lock);
       PutUpsert(out, rows[count].row, arbiters);
@@ -102,12 +101,15 @@ class TableWriter {
     StringInfoData reply = Call(group);
     auto* locked = NewArray<std::string_view>(static_cast<int>(count));
     for (Size i = 0; i < count; ++i) {
-      const RowVersion found = {group, GetTid(&reply), GetBytes(&reply),
-                                Get<bool>(&reply) ? lock : kNoRowLock, command_};
+      RowVersion found = {group, GetTid(&reply), GetBytes(&reply),
+                          Get<bool>(&reply) && !shares_table ? lock : kNoRowLock, command_};
+      if (const bool own = Get<bool>(&reply); found.lock != kNoRowLock) {
+        found.origin = own ? RowOrigin::kOwn : RowOrigin::kOther;
+      }
       locked[i] = found.lock == kNoRowLock ? std::string_view() : found.row;
       // A second conflict with one row depends on what the first does with it.
       if (locked[i].empty() || std::count(locked, locked + i, found.row) == 0) {
-        rows[i] = AfterUpsert(rows[i].row, found);
+        AfterUpsert(rows[i], found);
       }
     }
     return count;
@@ -121,60 +123,76 @@ class TableWriter {
       Unsupported("this shard group cannot move a row to another partition",
                   "Upgrade pgquorum there.");
     }
-    NoteNewVersion(relation_->rd_id, command_);
-    NoteReplacement(command_);
     *mode = row == nullptr ? LockTupleExclusive : LockTupleNoKeyExclusive;
-    if (!crosscheck && !leaves_partition && IsStillLocked(old, *mode) &&
-        g_numbered < kMaxNumberedRows && TakesBatches(old.group)) {
-      QueueChange(old, row);
-      return TM_Ok;
+    if (old.lock == kChangedByStatement) {
+      return Outcome(TM_SelfModified, {*tid, InvalidTransactionId, command_, false}, failure);
     }
-    StringInfo out = Begin(Op::kChange, old.group);
+    // Nobody else can change such a row. The group waits if it needs a stronger lock.
+    const bool queued = IsStillLocked(old, LockTupleNoKeyExclusive) &&
+                        g_numbered < kMaxNumberedRows && TakesBatches(old.group);
+    const bool keeps = relation_->trigdesc != nullptr;
+    const int number = queued && keeps && row != nullptr ? ++g_numbered : 0;
+    ItemPointerData new_tid = NumberedTid(number);
+    StringInfo out = Begin(queued ? Op::kQueuedChange : Op::kChange, old.group);
+    if (queued) {
+      Put(out, number);
+    }
     PutTid(out, old.tid);
     Put(out, (crosscheck ? kCrosscheck : 0) | (leaves_partition ? kLeavesPartition : 0));
     PutRowOrNull(out, row);
-    StringInfoData reply = Call(old.group);
-    const TM_Result result = GetOutcome(&reply, tid, failure);
-    *mode = Get<LockTupleMode>(&reply);
-    if (result != TM_Ok) {
-      return result;
+    if (!queued) {
+      StringInfoData reply = Call(old.group);
+      const TM_Result result = GetOutcome(&reply, tid, failure);
+      *mode = Get<LockTupleMode>(&reply);
+      if (result != TM_Ok) {
+        return result;
+      }
+      new_tid = GetTid(&reply);
     }
+    NoteReplacement(*tid, command_);
+    const ItemPointerData kept =
+        keeps && !leaves_partition ? Keep(old.group, new_tid, row, PositionOf(*tid)) : kUnkeptRow;
     if (row != nullptr) {
-      row->tts_tid = Keep(old.group, GetTid(&reply), row);
+      NoteNewVersion(relation_->rd_id, command_);
+      row->tts_tid = kept;
     }
+    bool flush = out->len > kBatchBytes;
     for (const int group : OtherCopies()) {
       out = Begin(Op::kMirror, group);
       PutBytes(out, old.row);
       PutRowOrNull(out, row);
+      flush = flush || !queued || out->len > kBatchBytes;
     }
-    Exchange(OtherCopies());
-    return result;
+    if (flush) {
+      FlushInserts();
+    }
+    return TM_Ok;
   }
 
   TM_Result Lock(ItemPointer tid, TupleTableSlot* slot, LockTupleMode mode, LockWaitPolicy policy,
                  uint8 flags, TM_FailureData* failure) {
     const RowVersion old = Locate(*tid);
-    if (IsStillLocked(old, mode)) {
-      failure->traversed = false;
-      Fetch(*tid, slot);
-      return TM_Ok;
+    TM_Result result = old.lock == kChangedByStatement ? TM_SelfModified : TM_Ok;
+    if (result != TM_Ok || IsStillLocked(old, mode)) {
+      Outcome(result, {*tid, InvalidTransactionId, command_, false}, failure);
+    } else {
+      StringInfo out = Begin(Op::kLock, old.group);
+      PutTid(out, old.tid);
+      Put(out, mode, policy, flags);
+      StringInfoData reply = Call(old.group);
+      result = GetOutcome(&reply, tid, failure);
+      if (result == TM_Ok && failure->traversed) {
+        *tid = KeepRow({old.group, GetTid(&reply), GetBytes(&reply)});
+      }
     }
-    StringInfo out = Begin(Op::kLock, old.group);
-    PutTid(out, old.tid);
-    Put(out, mode, policy, flags);
-    StringInfoData reply = Call(old.group);
-    const TM_Result result = GetOutcome(&reply, tid, failure);
     if (result == TM_Invisible) {
       ereport(ERROR, (errcode(ERRCODE_CARDINALITY_VIOLATION),
                       errmsg("ON CONFLICT DO UPDATE cannot change a row twice"),
                       errhint("Remove the duplicates from the rows to insert.")));
     }
-    if (result == TM_Ok && failure->traversed) {
-      *tid = KeepRow({old.group, GetTid(&reply), GetBytes(&reply)});
-    }
     Fetch(*tid, slot);
-    const bool at_all_copies =
-        result == TM_Ok && table_.is_reference() && mode == LockTupleExclusive;
+    const bool at_all_copies = result == TM_Ok && table_.is_reference() &&
+                               mode == LockTupleExclusive && old.lock != kLockedAtAllCopies;
     return at_all_copies && !LockOtherCopies(relation_, slot, command_, policy) ? TM_WouldBlock
                                                                                 : result;
   }
@@ -182,7 +200,7 @@ class TableWriter {
   void Fetch(ItemPointerData tid, TupleTableSlot* slot) {
     const RowVersion version = KeptRow(tid);
     // Only an AFTER trigger asks for a new row, and COPY gives no earlier sign of its end.
-    if (OidIsValid(version.inserted_into)) {
+    if (OidIsValid(version.written_to)) {
       FlushInserts();
     }
     codec_.Read(version.row, slot);
@@ -203,78 +221,8 @@ class TableWriter {
   }
 
  private:
-  // Sets chunk_. Writers of a reference table meet at its first copy.
-  int GroupOf(TupleTableSlot* row) {
-    if (table_.is_reference()) {
-      return ActiveGroups().front();
-    }
-    bool is_null = false;
-    const Datum key = slot_getattr(row, table_.key, &is_null);
-    chunk_ = hash_.ChunkOf(key, is_null);
-    if (!pinned_[static_cast<Size>(chunk_)]) {
-      PinChunks(LockKind::kChunk, chunk_);
-      pinned_.set(static_cast<Size>(chunk_));
-    }
-    return GroupOfChunk(chunk_);
-  }
-
-  GroupSet OtherCopies() const {
-    return table_.is_reference() ? ActiveGroups() - GroupSet::Of(ActiveGroups().front())
-                                 : GroupSet();
-  }
-
-  // Sets chunk_, and raises if `successor` has another key.
-  RowVersion Locate(const ItemPointerData& tid, TupleTableSlot* successor = nullptr) {
-    RowVersion version = KeptRow(tid);
-    if (table_.is_reference()) {
-      return version;
-    }
-    TupleTableSlot* old = MakeSingleTupleTableSlot(relation_->rd_att, &TTSOpsVirtual);
-    codec_.Read(version.row, old);
-    version.group = GroupOf(old);
-    const FormData_pg_attribute* key = TupleDescAttr(relation_->rd_att, table_.key - 1);
-    bool is_null = false;
-    const Datum value = slot_getattr(successor != nullptr ? successor : old, table_.key, &is_null);
-    if (is_null != old->tts_isnull[table_.key - 1] ||
-        (!is_null &&
-         !datum_image_eq(value, old->tts_values[table_.key - 1], key->attbyval, key->attlen))) {
-      Unsupported(psprintf("cannot change the distribution key \"%s\" of table \"%s\"",
-                           NameStr(key->attname), RelationGetRelationName(relation_)),
-                  "Delete the row and insert it with the new key.");
-    }
-    ExecDropSingleTupleTableSlot(old);
-    return version;
-  }
-
-  StringInfo Begin(Op op, int group) {
-    RequireTransactionSnapshot(GroupSet::Of(group));
-    StringInfo out = At(group).Queue(Access::kWrite);
-    Put(out, op, table_.id, chunk_, command_);
-    return out;
-  }
-
-  // The first copy of a reference table must answer before the others are written.
-  bool TakesBatches(int group) const {
-    RequireTransactionSnapshot(GroupSet::Of(group));
-    return !table_.is_reference() && At(group).Supports(GroupLevel::kOperations);
-  }
-
   void PutRowOrNull(StringInfo out, TupleTableSlot* row) {
     row == nullptr ? PutBytes(out, {}) : codec_.WriteSized(out, row);
-  }
-
-  void QueueChange(const RowVersion& old, TupleTableSlot* row) {
-    const int number = row != nullptr && relation_->trigdesc != nullptr ? ++g_numbered : 0;
-    StringInfo out = Begin(Op::kQueuedChange, old.group);
-    Put(out, number);
-    PutTid(out, old.tid);
-    PutRowOrNull(out, row);
-    if (row != nullptr) {
-      row->tts_tid = number == 0 ? kUnkeptRow : Keep(old.group, NumberedTid(number), row);
-    }
-    if (out->len > kBatchBytes) {
-      FlushInserts();
-    }
   }
 
   void PutUpsert(StringInfo out, TupleTableSlot* row, const List* arbiters) {
@@ -285,53 +233,61 @@ class TableWriter {
     }
   }
 
-  UpsertedRow AfterUpsert(TupleTableSlot* row, const RowVersion& found) {
+  void AfterUpsert(UpsertedRow& row, const RowVersion& found) {
     if (found.row.data() != nullptr) {
-      return {row, UpsertedRow::Outcome::kConflicts, KeepRow(found)};
+      row.outcome = UpsertedRow::Outcome::kConflicts;
+      row.kept = KeepRow(found);
+    } else {
+      AfterInsert({&row.row, 1});
+      row.outcome = UpsertedRow::Outcome::kInserted;
+      row.kept = Keep(found.group, found.tid, row.row);
     }
-    AfterInsert({&row, 1});
-    return {row, UpsertedRow::Outcome::kInserted, KeepNew(found.group, found.tid, row)};
   }
 
   void AfterInsert(std::span<TupleTableSlot*> rows) {
     NoteNewVersion(relation_->rd_id, command_);
     for (const int group : OtherCopies()) {
       for (TupleTableSlot* row : rows) {
-        codec_.WriteSized(Begin(Op::kAppend, group), row);
+        StringInfo out = Begin(Op::kAppend, group);
+        codec_.WriteSized(out, row);
+        if (out->len > kBatchBytes) {
+          Call(group);
+        }
       }
     }
     pgstat_count_heap_insert(relation_, static_cast<PgStat_Counter>(rows.size()));
   }
 
+  // The result of a write. A deletion has no row.
   ItemPointerData Keep(int group, ItemPointerData tid, TupleTableSlot* row,
-                       Oid inserted_into = InvalidOid) {
+                       int64 replaces = kNoKeptRow) {
     StringInfo bytes = makeStringInfo();
-    codec_.Write(bytes, row);
-    row->tts_tableOid = relation_->rd_id;
-    return KeepRow(
-        {.group = group, .tid = tid, .row = BytesOf(*bytes), .inserted_into = inserted_into});
-  }
-  ItemPointerData KeepNew(int group, ItemPointerData tid, TupleTableSlot* row) {
-    return Keep(group, tid, row, relation_->rd_id);
+    if (row != nullptr) {
+      codec_.Write(bytes, row);
+      row->tts_tableOid = relation_->rd_id;
+    }
+    return KeepRow({.group = group,
+                    .tid = tid,
+                    .row = row == nullptr ? std::string_view() : BytesOf(*bytes),
+                    .written_to = relation_->rd_id,
+                    .written_by = command_,
+                    .replaces = replaces});
   }
 
-  static TM_Result GetOutcome(StringInfo reply, ItemPointer tid, TM_FailureData* failure) {
-    const auto result = Get<TM_Result>(reply);
-    // MERGE asks whether a self-modified row was changed by this transaction.
-    *failure = {*tid,
-                result == TM_SelfModified && !OnStandby() ? GetCurrentTransactionId()
-                                                          : InvalidTransactionId,
-                Get<CommandId>(reply), Get<bool>(reply)};
+  static TM_Result Outcome(TM_Result result, const TM_FailureData& data, TM_FailureData* failure) {
+    *failure = data;
+    // MERGE asks whether it was this transaction that changed the row.
+    if (result == TM_SelfModified && g_merged) {
+      RefuseOnStandby("change a row twice with MERGE");
+      failure->xmax = GetCurrentTransactionId();
+    }
     return result;
   }
-
-  Relation relation_;
-  Table table_;
-  CommandId command_;
-  RowCodec codec_;
-  KeyHash hash_;
-  int chunk_ = kReferenceChunk;
-  std::bitset<kMaxChunks> pinned_;
+  static TM_Result GetOutcome(StringInfo reply, ItemPointer tid, TM_FailureData* failure) {
+    const auto result = Get<TM_Result>(reply);
+    return Outcome(result, {*tid, InvalidTransactionId, Get<CommandId>(reply), Get<bool>(reply)},
+                   failure);
+  }
 };
 
 // The executor calls in the memory of the whole query.
@@ -349,6 +305,7 @@ void InsertRows(Relation relation, TupleTableSlot** rows, int count, CommandId c
                 int /*options*/, BulkInsertStateData* /*bulk*/) {
   WithWriter(relation, command, [&](TableWriter& writer) {
     OidIsValid(relation->rd_rel->relrewrite) ? ReportRewrite() : KeepIndexesEmpty(relation);
+    NoteCopiedRows(relation);
     writer.Insert({rows, rows + count});
   });
 }
@@ -357,15 +314,10 @@ void InsertUnlessConflict(Relation relation, TupleTableSlot* row, CommandId comm
                           int /*options*/, BulkInsertStateData* /*bulk*/, uint32 /*token*/) {
   List* arbiters = TakeArbiters();
   PreparePartition(relation);
-  UpsertedRow done = TakeExpectedUpsert(relation->rd_id);
-  if (done.outcome == UpsertedRow::Outcome::kUnknown) {
-    WithWriter(relation, command, [&](TableWriter& writer) {
-      if (arbiters == NIL) {
-        return writer.Insert({&row, 1});
-      }
-      done = writer.Upsert(row, arbiters);
-    });
-  }
+  UpsertedRow done = {.row = row};
+  WithWriter(relation, command, [&](TableWriter& writer) {
+    arbiters == NIL ? writer.Insert({&row, 1}) : writer.Upsert(done, arbiters);
+  });
   row->tts_tableOid = relation->rd_id;
   if (done.outcome == UpsertedRow::Outcome::kInserted) {
     row->tts_tid = done.kept;
@@ -407,7 +359,12 @@ Datum SystemColumn(TupleTableSlot* row, int number, bool* is_null) {
     RefuseSystemColumns();
   }
   *is_null = false;
-  const bool own = MayBeOwnVersion(row->tts_tableOid, row->tts_tid) && InspectRow(row).own;
+  RowVersion version;
+  MemoryContext scratch = NewContext(CurrentMemoryContext);
+  InContext(scratch, [&] { version = KeptRow(row->tts_tid); });
+  MemoryContextDelete(scratch);
+  const bool own = MayBeOwnVersion(row->tts_tableOid, version) &&
+                   (version.origin == RowOrigin::kOwn || InspectRow(row).own);
   if (own) {
     RefuseOnStandby("change a row with a foreign key twice");
   }
@@ -427,15 +384,13 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   };
   compat::DeriveOwnershipFromXmin(slot_ops);
   routine.slot_callbacks = [](Relation) -> const TupleTableSlotOps* { return &slot_ops; };
-  routine.multi_insert = [](Relation relation, auto... rest) {
-    InsertRows(relation, rest...);
-    // COPY fires these before it tells that it has ended.
-    if (relation->trigdesc != nullptr && relation->trigdesc->trig_insert_after_statement) {
-      FlushInserts();
-    }
-  };
+  routine.multi_insert = InsertRows;
   routine.tuple_insert = [](Relation relation, TupleTableSlot* row, auto... rest) {
-    InsertRows(relation, &row, 1, rest...);
+    if (const std::optional<ItemPointerData> done = TakeExpectedInsert(relation->rd_id)) {
+      row->tts_tid = *done;
+    } else {
+      InsertRows(relation, &row, 1, rest...);
+    }
   };
   routine.tuple_insert_speculative = InsertUnlessConflict;
   routine.tuple_complete_speculative = [](auto...) {};
@@ -471,13 +426,15 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   };
 }
 
-Size UpsertAhead(const ResultRelInfo* target, CommandId command, int lock,
-                 std::span<UpsertedRow> rows) {
+Size UpsertAhead(CommandId command, int lock, bool shares_table, std::span<UpsertedRow> rows) {
   Size count = 0;
-  WithWriter(target->ri_RelationDesc, command, [&](TableWriter& writer) {
-    count = writer.UpsertAhead(rows, target->ri_onConflictArbiterIndexes, lock);
-  });
+  WithWriter(rows[0].target->ri_RelationDesc, command,
+             [&](TableWriter& writer) { count = writer.UpsertAhead(rows, lock, shares_table); });
   return count;
+}
+
+void NoteMerge() {
+  g_merged = true;
 }
 
 void FlushInserts() {
@@ -486,6 +443,8 @@ void FlushInserts() {
 
 void ResetRowState() {
   g_numbered = 0;
+  g_merged = false;
+  ForgetRemovedKeys();
   ForgetExpectedUpsert();
   ForgetWrites();
   ForgetLockedParents();

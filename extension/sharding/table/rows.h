@@ -15,10 +15,12 @@ namespace pgquorum::sharding {
 
 void SetRowCallbacks(TableAmRoutine& routine);
 
-// Sends the leading rows that belong to one group, so that locks are taken in the statement's
-// order. Returns their number. `lock` is for the conflicting rows.
-Size UpsertAhead(const ResultRelInfo* target, CommandId command, int lock,
-                 std::span<UpsertedRow> rows);
+// Sends the leading rows that belong to one table and group, so that locks are taken in the
+// statement's order. Returns their number. `lock` is for the conflicting rows, which another part
+// of the statement may change if it `shares_table`. The first row's outcome is always known.
+Size UpsertAhead(CommandId command, int lock, bool shares_table, std::span<UpsertedRow> rows);
+// The transaction runs a MERGE.
+void NoteMerge();
 
 // Sends the writes that are still queued. Call it before a statement ends.
 void FlushInserts();

@@ -3,20 +3,24 @@
 
 #include "extension/sharding/nodes.h"
 
+#include <optional>
+
 namespace pgquorum::sharding {
 
 struct UpsertedRow {
   enum class Outcome : uint8_t { kUnknown, kInserted, kConflicts };
 
+  ResultRelInfo* target = nullptr;
   TupleTableSlot* row = nullptr;
   Outcome outcome = Outcome::kUnknown;
   ItemPointerData kept = {};  // the new row, or the one that it conflicts with
 };
 
-// The executor's next speculative insert is that of this row.
-void ExpectUpsert(const UpsertedRow& row);
-// Its outcome is unknown if none is expected.
-UpsertedRow TakeExpectedUpsert(Oid relation);
+// The executor's next insert is that of this row, which the group has already. Until then, the
+// target has no indexes to search, and no checks to repeat.
+void ExpectInsert(const UpsertedRow& row);
+// The row's tid, if one is expected.
+std::optional<ItemPointerData> TakeExpectedInsert(Oid relation);
 // At the end of the transaction.
 void ForgetExpectedUpsert();
 

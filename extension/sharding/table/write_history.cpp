@@ -6,17 +6,17 @@ namespace pgquorum::sharding {
 namespace {
 
 struct WriteHistory {
-  struct FirstWrite {
-    CommandId command = InvalidCommandId;
+  struct Writes {
+    CommandId first = InvalidCommandId;
+    CommandId last = FirstCommandId;
   };
   // By a hash of the table. A collision only costs a question.
-  std::array<FirstWrite, 61> first_writes = {};
+  std::array<Writes, 61> writes = {};
   CommandId last_change = FirstCommandId;
   int64 replaced_before = 0;  // a position among the kept rows
+  int64 last_replaced = kNoKeptRow;
 
-  CommandId& FirstWriteOf(Oid relation) {
-    return first_writes[relation % first_writes.size()].command;
-  }
+  Writes& Of(Oid relation) { return writes[relation % writes.size()]; }
 };
 
 WriteHistory g_history;
@@ -24,15 +24,16 @@ WriteHistory g_history;
 }  // namespace
 
 void NoteNewVersion(Oid relation, CommandId command) {
-  CommandId& first = g_history.FirstWriteOf(relation);
-  first = Min(first, command);
+  WriteHistory::Writes& writes = g_history.Of(relation);
+  writes = {Min(writes.first, command), Max(writes.last, command)};
 }
 
 void NoteChange(CommandId command) {
   g_history.last_change = Max(g_history.last_change, command);
 }
 
-void NoteReplacement(CommandId command) {
+void NoteReplacement(const ItemPointerData& kept, CommandId command) {
+  g_history.last_replaced = PositionOf(kept);
   NoteChange(command);
   g_history.replaced_before = EndOfKeptRows();
 }
@@ -41,16 +42,17 @@ bool HasChangesAfter(CommandId command) {
   return g_history.last_change > command;
 }
 
-bool MayBeOwnVersion(Oid relation, const ItemPointerData& kept) {
-  const CommandId first = g_history.FirstWriteOf(relation);
-  if (first >= GetCurrentCommandId(false)) {
-    return false;
-  }
-  CommandId read_by = InvalidCommandId;
-  MemoryContext scratch = NewContext(CurrentMemoryContext);
-  InContext(scratch, [&] { read_by = KeptRow(kept).read_by; });
-  MemoryContextDelete(scratch);
-  return first < read_by;
+bool HasNewVersionsSince(Oid relation, CommandId command) {
+  return g_history.Of(relation).last >= command;
+}
+
+bool IsLastChanged(const ItemPointerData& kept) {
+  return PositionOf(kept) == g_history.last_replaced;
+}
+
+bool MayBeOwnVersion(Oid relation, const RowVersion& version) {
+  return version.origin != RowOrigin::kOther &&
+         g_history.Of(relation).first < Min(version.read_by, GetCurrentCommandId(false));
 }
 
 bool MayBeReplaced(const ItemPointerData& kept) {

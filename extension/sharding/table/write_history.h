@@ -10,10 +10,12 @@ void NoteNewVersion(Oid relation, CommandId command);
 // Rows are updated or deleted by a fragment.
 void NoteChange(CommandId command);
 // A kept row is.
-void NoteReplacement(CommandId command);
+void NoteReplacement(const ItemPointerData& kept, CommandId command);
 
 bool HasChangesAfter(CommandId command);
-bool MayBeOwnVersion(Oid relation, const ItemPointerData& kept);
+bool HasNewVersionsSince(Oid relation, CommandId command);
+bool IsLastChanged(const ItemPointerData& kept);
+bool MayBeOwnVersion(Oid relation, const RowVersion& version);
 bool MayBeReplaced(const ItemPointerData& kept);
 // Whether the row is locked at least so strongly, and no later command can have changed it.
 bool IsStillLocked(const RowVersion& version, LockTupleMode mode);

@@ -98,7 +98,7 @@ class Session:
     def scans(self, query):
         """The nodes "Distributed Scan" of EXPLAIN ANALYZE."""
         def below(node):
-            own = [node] if "Custom Plan Provider" in node else []
+            own = [node] if node.get("Custom Plan Provider") == "Distributed Scan" else []
             return own + [scan for child in node.get("Plans", ()) for scan in below(child)]
         return below(self(f"EXPLAIN (ANALYZE, VERBOSE, FORMAT JSON) {query}")[0][0][0]["Plan"])
 

@@ -50,10 +50,10 @@ class Twins:
             assert outcome == expected[1] if expected else not self.plain.error, (statement, outcome, self.plain.error)
 
 
-def random_twins(cluster):
+def random_twins(cluster, schema=SCHEMA):
     cluster.sql("""CREATE TYPE mood AS ENUM ('sad', 'fine'); ALTER TYPE mood ADD VALUE 'angry' BEFORE 'sad';
                    CREATE FUNCTION own(bigint) RETURNS bigint LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1 % 5; END'""")
-    twins = Twins(cluster, "chance", SCHEMA + ";".join(FILL.format(*pair) for pair in ROWS.items()) + "; ANALYZE here", KEYS)
+    twins = Twins(cluster, "chance", schema + ";".join(FILL.format(*pair) for pair in ROWS.items()) + "; ANALYZE here", KEYS)
     twins.spread("SELECT system.distribute_table('other_count', 'k', 3)")
     return twins
 

@@ -4,39 +4,9 @@ import io
 
 from pgquorum_tap import main
 from pgquorum_tap.backup import error_of
-from pgquorum_tap.sharding import AdminSession, Session, Sharded, await_lock_waits, in_background
+from pgquorum_tap.sharding import AdminSession, Session, await_lock_waits, in_background
+from pgquorum_tap.tenants import logging_groups, requests, rows_sent, tickets
 from pgquorum_tap.twins import Twins
-
-TICKETS = """
-CREATE TABLE tickets (tenant int, gone int, id int, title text, opened timestamptz, votes int DEFAULT 0 CHECK (votes >= 0),
-                      PRIMARY KEY (tenant, id));
-ALTER TABLE tickets DROP gone;
-INSERT INTO tickets SELECT t, i, nullif('topic' || i, 'topic5'), timestamptz '2030-01-01Z' + i * interval '1 h'
-  FROM generate_series(1, 6) t, generate_series(1, 300) i;
-CREATE TABLE notes (tenant int, id int, hidden bool DEFAULT false, FOREIGN KEY (tenant, id) REFERENCES tickets DEFERRABLE);
-INSERT INTO notes SELECT tenant, id, id % 4 = 0 FROM tickets WHERE id % 2 = 0 AND id < 100;
-CREATE FUNCTION never() RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RAISE 'called'; END$$;
-"""
-
-
-def tickets(cluster, name, more="", **keys):
-    return Twins(cluster, name, TICKETS + more, {"tickets": "tenant", "notes": "tenant"} | keys, chunks=2)
-
-
-def rows_sent(twins, query):
-    assert isinstance(twins.same(query), list), twins.plain.error
-    return sum(scan["Actual Rows"] * scan["Actual Loops"] for scan in twins.spread.scans(query))
-
-
-def requests(cluster, twins, statement):
-    """How many the groups get for it."""
-    def logged():
-        return sum(group.log_since("node1").count("shard_call(") for group in cluster.groups.values())
-    before = logged()
-    twins.script(statement)
-    count = logged() - before
-    assert count > 0
-    return count
 
 
 def unneeded_functions_and_triggers_do_not_run(test, cluster):
@@ -53,6 +23,12 @@ def unneeded_functions_and_triggers_do_not_run(test, cluster):
         WITH unread AS (INSERT INTO tickets VALUES (1, 1)) SELECT 1 -- 23505
         MERGE INTO tickets USING (SELECT) s ON false WHEN NOT MATCHED THEN INSERT VALUES (1, 1) -- 23505""")
         copy = twins.spread.connection.cursor().copy_expert
+        assert "duplicate key" in str(error_of(copy, "COPY tickets (tenant, id) FROM STDIN", io.StringIO("1\t1\n")))
+    twins.script("""
+        CREATE OR REPLACE TRIGGER fail AFTER INSERT ON tickets EXECUTE FUNCTION fail()
+        ALTER TABLE tickets ALTER opened SET DEFAULT clock_timestamp()""")
+    for security in ("INVOKER", "DEFINER"):
+        twins.script(f"ALTER FUNCTION fail SECURITY {security}")
         assert "duplicate key" in str(error_of(copy, "COPY tickets (tenant, id) FROM STDIN", io.StringIO("1\t1\n")))
 
 
@@ -207,8 +183,13 @@ def text_search_runs_at_the_groups(test, cluster):
         assert twins.spread.scans(search("english", words))[0]["Rows Scanned"] < 9
     assert twins.same(search("english", "'the'")) == []
     assert twins.same(search("own", "'topic77'")) == [(77,)]
-    AdminSession(cluster)("ALTER TEXT SEARCH DICTIONARY dutch_stem (language = english)")
-    assert "dutch" not in twins.spread.scans(search("dutch", "'topic77'"))[0]["Remote SQL"]
+    twins.script("PREPARE dutch AS " + search("dutch", "'topic77'") + "; EXECUTE dutch")
+    alter = "ALTER TEXT SEARCH DICTIONARY dutch_stem (language = english)"
+    for group in cluster.groups.values():
+        AdminSession(group)(alter)
+    twins.spread.fails("EXECUTE dutch", "55000")
+    AdminSession(cluster)(alter)
+    assert twins.same("EXECUTE dutch") == [(77,)]
 
 
 def extensions_run_where_the_groups_have_them(test, cluster):
@@ -231,7 +212,12 @@ def extensions_run_where_the_groups_have_them(test, cluster):
                   "SELECT id FROM members WHERE md5 LIKE '%c4ca42%'"):
         assert 0 < rows_sent(twins, query) <= 5 and twins.spread.scans(query)[0]["Rows Scanned"] < 50, query
     twins.script("""
-        INSERT INTO members VALUES (1, 0, 'mEMBER7') -- 23505
+        CREATE TYPE rank AS ENUM ('low'); ALTER TABLE invited ADD note text DEFAULT 'a, b', ADD rank rank DEFAULT 'low'
+        CREATE UNIQUE INDEX ON invited (note, rank, address, tenant)""")
+    for row in ("members VALUES (1, 0, 'mEMBER7')", "members VALUES (1, 0, 'Member7')", "invited VALUES (1, 'MEMBER1')"):
+        twins.script(f"INSERT INTO {row} -- 23505")
+        assert twins.plain.error.diag.message_detail == twins.spread.error.diag.message_detail, twins.spread.error
+    twins.script("""
         INSERT INTO members VALUES (1, 0, 'mEMBER7'), (1, 0, 'a') ON CONFLICT (tenant, address) DO UPDATE SET id = -1 RETURNING *
         UPDATE members SET id = -2 WHERE address = 'member8' RETURNING address
         SELECT count(*) FROM members WHERE tenant = 1 AND address IN (SELECT address FROM invited WHERE tenant = 1)
@@ -252,15 +238,7 @@ def extensions_run_where_the_groups_have_them(test, cluster):
     assert rows_sent(twins, join) == 5
 
 
-def start(test):
-    cluster = test.cluster(Sharded)
-    for group in cluster.groups.values():
-        AdminSession(group)("""ALTER DATABASE postgres SET log_statement = 'all';
-                               ALTER DATABASE postgres SET log_parameter_max_length = 0""")
-    return cluster
-
-
 main(unneeded_functions_and_triggers_do_not_run, groups_send_only_the_page, policies_go_along_and_hide_their_rows,
      queues_lock_only_what_they_take, changes_and_upserts_go_in_batches, foreign_keys_are_checked_in_batches,
      a_locked_reference_row_gets_no_children, text_search_runs_at_the_groups, extensions_run_where_the_groups_have_them,
-     shared=start)
+     shared=logging_groups)

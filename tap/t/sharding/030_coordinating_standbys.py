@@ -37,11 +37,16 @@ def bump(key):
 
 def a_standby_gives_the_primarys_results(_, cluster):
     key = cluster.keys[0]
+    upsert = f"INSERT INTO tenants VALUES ({key}) ON CONFLICT"
+    merge = f"MERGE INTO tenants USING (SELECT) s ON id = {key} WHEN"
     script = ["BEGIN READ WRITE", f"{bump(key)} RETURNING n", f"SELECT * FROM tenants, rates WHERE id = {key}",
               f"INSERT INTO notes VALUES ({key}), ({key})", "SAVEPOINT s", f"INSERT INTO tenants VALUES ({key})", "ROLLBACK TO s",
               f"UPDATE tenants SET n = -1 WHERE id = {key}", "ROLLBACK TO s",
               f"DELETE FROM tenants WHERE id = {key}", "ROLLBACK TO s",
               f"SELECT n FROM tenants WHERE id = {key} FOR UPDATE", f"DELETE FROM notes WHERE tenant = {key}", "ROLLBACK",
+              "BEGIN", f"{upsert} DO NOTHING", f"{upsert} (id) DO UPDATE SET n = 5 RETURNING n",
+              f"{merge} MATCHED THEN DELETE", f"WITH new AS ({upsert} DO NOTHING RETURNING n) TABLE new",
+              f"{merge} MATCHED THEN UPDATE SET n = 6", f"SELECT n FROM tenants WHERE id = {key}", "ROLLBACK",
               "INSERT INTO notes VALUES (99)", "BEGIN READ ONLY", bump(key), "ROLLBACK",
               "BEGIN", "TABLE rates", *(f"SELECT n FROM tenants WHERE id = {each}" for each in cluster.keys), "COMMIT"]
     results = [[session.outcome(statement) for statement in script] for session in (Session(cluster), standby(cluster))]
@@ -54,7 +59,6 @@ def the_rest_needs_the_primary(_, cluster):
     for statement in (f"{bump(one)}; {bump(other)}", "SELECT count(*) FROM tenants", f"{bump(one)}; TABLE plain",
                       "UPDATE rates SET rate = 2", f"{bump(one)}; SELECT quiet_notify()", "SELECT nextval('notes_id_seq')",
                       f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; {bump(one)}",
-                      f"MERGE INTO tenants USING (SELECT) s ON id = {one} WHEN MATCHED THEN DO NOTHING",
                       f"SELECT pg_advisory_xact_lock(1); {bump(one)}"):
         before = cluster.value("SELECT sum(n) FROM tenants")
         assert session.fails(statement, "0A000").message_primary.endswith("on a standby")
@@ -62,6 +66,8 @@ def the_rest_needs_the_primary(_, cluster):
             assert client(statement) != [(0,)]
         assert cluster.value("SELECT sum(n) FROM tenants") == before + 3 * statement.count("n + 1"), statement
     session.fails("INSERT INTO plain VALUES (1)", "25006")
+    twice = f"MERGE INTO tenants USING generate_series(1, 2) ON id = {one} WHEN MATCHED THEN UPDATE SET n = 1"
+    standby(cluster).fails(twice, "0A000")
 
 
 def routers_spread_transactions(_, cluster):
@@ -72,7 +78,7 @@ def routers_spread_transactions(_, cluster):
     def all_nodes_insert():
         rows.extend(client(f"INSERT INTO notes VALUES ({one}) RETURNING id, cached, port"))
         assert client("SELECT currval('notes_id_seq')") == [rows[-1][:1]]
-        client(f"INSERT INTO tenants VALUES ({one}) ON CONFLICT (id) DO UPDATE SET n = 7")
+        client(f"UPDATE tenants SET n = 7 WHERE id + 0 = {one}")
         rows.extend(client(f"INSERT INTO notes VALUES ({one}) RETURNING id, cached, port")[0] for _ in range(3))
         return len({port for _, _, port in rows[-3:]}) == 3
     wait_for(all_nodes_insert, "all nodes insert")

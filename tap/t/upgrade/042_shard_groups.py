@@ -36,6 +36,8 @@ def documents_pass(cluster):
     """Release 0.2.0 drops the declaration of what it sends, so only the XML output is compared."""
     cluster.sql("""INSERT INTO documents VALUES (1, '<?xml version="1.0" encoding="UTF-8"?><a>ü</a>', 'a & (b & c)')""")
     assert cluster.sql("DELETE FROM documents RETURNING body, words = 'a & (b & c)'") == [("<a>ü</a>", True)]
+    if not cluster.runs_release("node1"):
+        assert cluster.sql("SELECT id FROM documents WHERE words = ''") == []
 
 
 def rare_documents_are_refused(cluster):
@@ -44,11 +46,21 @@ def rare_documents_are_refused(cluster):
     assert cluster.sql("TABLE documents") == []
 
 
+def an_altered_dictionary_is_noticed(cluster):
+    for group in cluster.groups.values():
+        group.sql("ALTER TEXT SEARCH DICTIONARY dutch_stem (language = english)")
+    search = "SELECT id FROM documents WHERE to_tsvector(%s, id::text) @@ words"
+    assert cluster.sql(search, ("english",)) == []
+    refused(cluster, "55000", search, ("dutch",))
+
+
 def batches_and_locks_hold(cluster):
     holder, other = Session(cluster), Session(cluster)
     holder("""BEGIN; INSERT INTO jobs SELECT generate_series(2, 9), 1 ON CONFLICT (id) DO UPDATE SET tries = 1;
               INSERT INTO jobs SELECT generate_series(10, 20), 1; UPDATE jobs SET tries = tries + 1""")
     assert holder("SELECT sum(tries) FROM jobs") == [(21,)]
+    assert holder("""INSERT INTO queues SELECT generate_series(1, 9) ON CONFLICT DO NOTHING; SELECT FROM queues FOR UPDATE;
+                     UPDATE queues SET id = -id WHERE id > 1; DELETE FROM queues WHERE id < 0""") == "DELETE 8"
     holder.fails("INSERT INTO jobs VALUES (21, 1), (22, 2)", "23503")
     holder("ROLLBACK; BEGIN; SELECT FROM jobs WHERE id = 1 FOR UPDATE")
     assert other("SELECT id FROM jobs FOR UPDATE SKIP LOCKED") == [(2,)]
@@ -76,6 +88,7 @@ def upgrade_in_order(test, *names):
             batches_and_locks_hold(cluster)
             if server is cluster and server is servers[0]:
                 rare_documents_are_refused(cluster)
+                an_altered_dictionary_is_noticed(cluster)
         for name, server in zip(names, servers):
             with chunk_on_the_move(bank):
                 server.update_extension()

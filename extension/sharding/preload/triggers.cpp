@@ -1,0 +1,55 @@
+#include "extension/sharding/preload/triggers.h"
+
+extern "C" {
+#include "commands/trigger.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+}
+
+#include "extension/hooks/builtin_table.h"
+
+namespace pgquorum::hooks {
+namespace {
+
+Datum UnlessKeyIsSettled(PGFunction next, FunctionCallInfo fcinfo) {
+  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  return module != nullptr && CALLED_AS_TRIGGER(fcinfo) &&
+                 module->settle_removed_key(reinterpret_cast<TriggerData*>(fcinfo->context))
+             ? PointerGetDatum(nullptr)
+             : next(fcinfo);
+}
+
+template <Oid... kFunctions>
+void WrapParentTriggers() {
+  (AroundBuiltin<kFunctions, UnlessKeyIsSettled>(), ...);
+}
+
+void AnnounceIfTrigger(Oid function) {
+  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  if (module != nullptr && module->has_changes() && get_func_rettype(function) == TRIGGEROID) {
+    module->before_trigger();
+  }
+}
+
+}  // namespace
+
+void AddTriggerHandlers(Handlers& handlers) {
+  WrapParentTriggers<F_RI_FKEY_NOACTION_DEL, F_RI_FKEY_NOACTION_UPD, F_RI_FKEY_RESTRICT_DEL,
+                     F_RI_FKEY_RESTRICT_UPD, F_RI_FKEY_CASCADE_DEL, F_RI_FKEY_CASCADE_UPD,
+                     F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETNULL_UPD, F_RI_FKEY_SETDEFAULT_DEL,
+                     F_RI_FKEY_SETDEFAULT_UPD>();
+  // A statement looks a trigger's function up when it first fires. One with SECURITY DEFINER or SET
+  // is watched without that question.
+  static const auto watches = handlers.watches_function;
+  static const auto before = handlers.before_function;
+  handlers.watches_function = [](Oid function) {
+    AnnounceIfTrigger(function);
+    return watches(function);
+  };
+  handlers.before_function = [](FmgrInfo* function) {
+    AnnounceIfTrigger(function->fn_oid);
+    before(function);
+  };
+}
+
+}  // namespace pgquorum::hooks

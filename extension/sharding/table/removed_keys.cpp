@@ -1,0 +1,354 @@
+#include "extension/sharding/table/removed_keys.h"
+
+#include "extension/sharding/table/access_method.h"
+#include "extension/sharding/table/parent_locks.h"
+#include "extension/sharding/table/pruning.h"
+#include "extension/sharding/table/rows.h"
+#include "extension/sharding/table/table_requests.h"
+#include "extension/sharding/table/write_history.h"
+
+extern "C" {
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_inherits.h"
+#include "catalog/pg_trigger.h"
+#include "executor/spi.h"
+#include "utils/array.h"
+#include "utils/fmgroids.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+}
+
+#include <algorithm>
+#include <array>
+
+namespace pgquorum::sharding {
+namespace {
+
+constexpr int kFewestRemovedKeys = 3;  // that repay planning a query
+constexpr int kMostRemovedKeys = 256;
+
+// The latest batch of a trigger.
+struct RemovedKeys {
+  Oid trigger = InvalidOid;
+  int trigger_depth = 0;
+  int64 searched = 0;                                 // up to this position among the kept rows
+  std::array<int64, kMostRemovedKeys> old_rows = {};  // positions
+  int count = 0;
+  SubTransactionId settled_in = InvalidSubTransactionId;
+  CommandId settled_by = InvalidCommandId;
+};
+
+List* g_removed_keys = NIL;
+
+RemovedKeys& RemovedKeysOf(Oid trigger) {
+  const int depth = DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0));
+  for (RemovedKeys* batch : Each<RemovedKeys>(g_removed_keys)) {
+    if (batch->trigger == trigger && batch->trigger_depth == depth) {
+      return *batch;
+    }
+  }
+  InContext(TopTransactionContext, [&] {
+    g_removed_keys = lcons(&(*New<RemovedKeys>() = {trigger, depth}), g_removed_keys);
+  });
+  return *static_cast<RemovedKeys*>(linitial(g_removed_keys));
+}
+
+bool HasNoAction(const Trigger& trigger) {
+  return trigger.tgfoid == F_RI_FKEY_NOACTION_DEL || trigger.tgfoid == F_RI_FKEY_NOACTION_UPD;
+}
+
+bool ChangesChildren(const Trigger& trigger) {
+  return !HasNoAction(trigger) && trigger.tgfoid != F_RI_FKEY_RESTRICT_DEL &&
+         trigger.tgfoid != F_RI_FKEY_RESTRICT_UPD;
+}
+
+// Whether the action has rules or BEFORE triggers to run in the child.
+bool RunsUserCode(const Trigger& trigger) {
+  const List* tables = find_all_inheritors(trigger.tgconstrrelid, RowExclusiveLock, nullptr);
+  bool runs = false;
+  for (int i = 0; i < list_length(tables); ++i) {
+    Relation table = table_open(list_nth_oid(tables, i), NoLock);
+    const TriggerDesc has = table->trigdesc != nullptr ? *table->trigdesc : TriggerDesc();
+    runs = runs || table->rd_rules != nullptr ||
+           (trigger.tgfoid == F_RI_FKEY_CASCADE_DEL
+                ? has.trig_delete_before_row || has.trig_delete_before_statement
+                : has.trig_update_before_row || has.trig_update_before_statement);
+    table_close(table, NoLock);
+  }
+  return runs;
+}
+
+// Whether no other trigger of the deleted rows can tell that later rows have lost their children.
+bool MayActEarly(Relation parent, const Trigger& own) {
+  bool may = own.tgfoid == F_RI_FKEY_CASCADE_DEL || own.tgfoid == F_RI_FKEY_SETNULL_DEL;
+  for (int i = 0; may && i < parent->trigdesc->numtriggers; ++i) {
+    const Trigger& other = parent->trigdesc->triggers[i];
+    if (TRIGGER_TYPE_MATCHES(other.tgtype, TRIGGER_TYPE_ROW, TRIGGER_TYPE_AFTER,
+                             TRIGGER_TYPE_DELETE)) {
+      may = RI_FKey_trigger_type(other.tgfoid) == RI_TRIGGER_PK &&
+            !(ChangesChildren(other) && RunsUserCode(other)) &&
+            (other.tgoid == own.tgoid ||
+             PartitionRootOf(other.tgconstrrelid) != PartitionRootOf(own.tgconstrrelid) ||
+             (other.tgfoid == F_RI_FKEY_CASCADE_DEL && own.tgfoid == F_RI_FKEY_CASCADE_DEL));
+    }
+  }
+  return may;
+}
+
+class ChildQuery {
+ public:
+  explicit ChildQuery(const TriggerData& call)
+      : trigger_(*call.tg_trigger),
+        parent_(call.tg_relation),
+        child_(table_open(trigger_.tgconstrrelid,
+                          ChangesChildren(trigger_) ? RowExclusiveLock : RowShareLock)),
+        columns_(CreateTupleDescCopy(parent_->rd_att)),
+        codec_(columns_) {
+    for (const ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(RelationGetFKeyList(child_))) {
+      key_ = key->conoid == trigger_.tgconstraint ? Copy(key) : key_;
+    }
+  }
+
+  void Run(RemovedKeys& batch, int64 old_row) {
+    batch.count = 0;
+    batch.settled_in = InvalidSubTransactionId;
+    if (key_ != nullptr) {
+      ReadKeys(batch, old_row);
+    }
+    if (list_length(keys_) >= kFewestRemovedKeys && Settle()) {
+      batch.settled_in = GetCurrentSubTransactionId();
+      batch.settled_by = GetCurrentCommandId(false);
+    }
+    table_close(child_, NoLock);
+  }
+
+ private:
+  TupleTableSlot* Decode(std::string_view row) {
+    TupleTableSlot* slot = MakeSingleTupleTableSlot(columns_, &TTSOpsVirtual);
+    codec_.Read(row, slot);
+    return slot;
+  }
+
+  bool ActsEarly() {
+    if (!acts_early_) {
+      acts_early_ = MayActEarly(parent_, trigger_);
+    }
+    return *acts_early_;
+  }
+
+  bool AgreeIn(int key_columns, TupleTableSlot* one, TupleTableSlot* other) const {
+    return std::all_of(key_->confkey, key_->confkey + key_columns,
+                       [&](int column) { return HasSameValue(one, other, column); });
+  }
+
+  // From the change of `old_row` on, those of its kind and statement.
+  void ReadKeys(RemovedKeys& batch, int64 old_row) {
+    StringInfo buffer = makeStringInfo();
+    std::optional<RowVersion> first;
+    batch.searched = Max(batch.searched, old_row);
+    for (int64 next = batch.searched;
+         next < EndOfKeptRows() && batch.count < kMostRemovedKeys &&
+         (!first ||
+          MemoryContextMemAllocated(CurrentMemoryContext, false) < Size{16} * kBatchBytes);
+         batch.searched = next) {
+      CHECK_FOR_INTERRUPTS();
+      const RowVersion change = ReadKeptRow(next, buffer);
+      first = !first && change.replaces == old_row ? change : first;
+      if (!first || !OidIsValid(change.written_to)) {
+        continue;
+      }
+      const bool own = change.written_to == parent_->rd_id;
+      if (change.written_by != first->written_by ||
+          change.subtransaction != first->subtransaction) {
+        if (own) {
+          return;
+        }
+        continue;
+      }
+      if (!own || change.replaces == kNoKeptRow || change.is_deletion() != first->is_deletion()) {
+        if (ActsEarly()) {
+          return;  // the triggers of this write come first
+        }
+        continue;
+      }
+      int64 position = change.replaces;
+      TupleTableSlot* successor = change.is_deletion() ? nullptr : Decode(change.row);
+      TupleTableSlot* old = Decode(ReadKeptRow(position, buffer).row);
+      if (successor == nullptr || !AgreeIn(key_->nkeys, old, successor)) {
+        batch.old_rows[static_cast<Size>(batch.count++)] = change.replaces;
+        keys_ = lappend(keys_, old);
+      }
+    }
+  }
+
+  const char* ChildColumn(int number) const {
+    return quote_identifier(NameStr(TupleDescAttr(child_->rd_att, number - 1)->attname));
+  }
+
+  // That the key's column has the value of one of these rows.
+  const char* OneOf(int place, const List* rows) {
+    const int index = key_->confkey[place] - 1;
+    const Oid type = getBaseType(TupleDescAttr(columns_, index)->atttypid);
+    ArrayBuildState* array = initArrayResult(type, CurrentMemoryContext, false);
+    TupleTableSlot* last = nullptr;
+    for (TupleTableSlot* row : Each<TupleTableSlot>(rows)) {
+      if (last == nullptr || !HasSameValue(last, row, index + 1)) {
+        accumArrayResult(array, row->tts_values[index], row->tts_isnull[index], type,
+                         CurrentMemoryContext);
+      }
+      last = row;
+    }
+    const bool one = array->nelems == 1 && !array->dnulls[0];
+    types_[parameters_] = one ? type : get_array_type(type);
+    values_[parameters_++] = one ? array->dvalues[0] : makeArrayResult(array, CurrentMemoryContext);
+    return psprintf("c.%s OPERATOR(pg_catalog.=) %s($%d)", ChildColumn(key_->conkey[place]),
+                    one ? "" : "ANY ", parameters_);
+  }
+
+  // Keys that differ only in the last column share a branch. The first condition chooses chunks.
+  const char* Condition(int distribution_key) {
+    types_ = NewArray<Oid>((list_length(keys_) + 1) * key_->nkeys);
+    values_ = NewArray<Datum>((list_length(keys_) + 1) * key_->nkeys);
+    StringInfo text = makeStringInfo();
+    int branches = 0;
+    for (List* left = keys_; left != NIL; ++branches) {
+      auto* first = static_cast<TupleTableSlot*>(linitial(left));
+      List* alike = NIL;
+      for (TupleTableSlot* row : Each<TupleTableSlot>(std::exchange(left, NIL))) {
+        List*& kind = AgreeIn(key_->nkeys - 1, first, row) ? alike : left;
+        kind = lappend(kind, row);
+      }
+      for (int i = 0; i < key_->nkeys; ++i) {
+        appendStringInfo(text, "%s%s",
+                         i > 0          ? " AND "
+                         : branches > 0 ? " OR "
+                                        : "",
+                         OneOf(i, alike));
+      }
+    }
+    const auto place = static_cast<int>(
+        std::find(key_->conkey, key_->conkey + key_->nkeys, distribution_key) - key_->conkey);
+    return branches == 1 || place == key_->nkeys
+               ? text->data
+               : psprintf("%s AND (%s)", OneOf(place, keys_), text->data);
+  }
+
+  const char* NullAssignments() const {
+    HeapTuple row = SearchSysCache1(CONSTROID, ObjectIdGetDatum(key_->conoid));
+    ForeignKeyCacheInfo all = {};
+    std::array<AttrNumber, INDEX_MAX_KEYS> named = {};
+    int count = 0;
+    DeconstructFkConstraintRow(row, &all.nkeys, all.conkey, all.confkey, nullptr, nullptr, nullptr,
+                               &count, named.data());
+    ReleaseSysCache(row);
+    const AttrNumber* columns = count > 0 ? named.data() : all.conkey;
+    StringInfo text = makeStringInfo();
+    for (int i = 0; i < (count > 0 ? count : all.nkeys); ++i) {
+      appendStringInfo(text, "%s%s = NULL", i == 0 ? "" : ", ", ChildColumn(columns[i]));
+    }
+    return text->data;
+  }
+
+  // They run also for an action that finds no row.
+  bool HasStatementCode() const {
+    const TriggerDesc has = child_->trigdesc != nullptr ? *child_->trigdesc : TriggerDesc();
+    return child_->rd_rules != nullptr || has.trig_update_before_statement ||
+           has.trig_update_after_statement || has.trig_delete_before_statement ||
+           has.trig_delete_after_statement;
+  }
+
+  bool Settle() {
+    const bool partitioned = child_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE;
+    const std::optional<Table> table =
+        partitioned ? DistributionOfParent(child_->rd_id) : FindTable(child_->rd_id);
+    // With an ordinary child, only NO ACTION asks a group: for another parent with the key.
+    if ((!table && !HasNoAction(trigger_)) || !HasPlainEquality(child_, parent_, *key_)) {
+      return false;
+    }
+    const char* name =
+        psprintf("%s%s c", partitioned ? "" : "ONLY ",
+                 quote_qualified_identifier(get_namespace_name(RelationGetNamespace(child_)),
+                                            RelationGetRelationName(child_)));
+    const char* condition = Condition(table.value_or(Table()).key);
+    if (ActsEarly()) {
+      Execute(trigger_.tgfoid == F_RI_FKEY_CASCADE_DEL
+                  ? psprintf("DELETE FROM %s WHERE %s", name, condition)
+                  : psprintf("UPDATE %s SET %s WHERE %s", name, NullAssignments(), condition));
+      return true;
+    }
+    return !(ChangesChildren(trigger_) && HasStatementCode()) &&
+           Execute(psprintf("SELECT 1 FROM %s WHERE %s LIMIT 1", name, condition)) == 0;
+  }
+
+  // With the snapshots of PostgreSQL's trigger. AFTER triggers join those of the parent's
+  // statement.
+  uint64 Execute(const char* sql) const {
+    FlushInserts();  // once the parents are gone, no other transaction can add a child
+    CommandCounterIncrement();
+    uint64 rows = 0;
+    AsForeignKeyOf(child_, [&] {
+      SPIPlanPtr plan = SPI_prepare(sql, parameters_, types_);
+      Snapshot latest =
+          IsolationUsesXactSnapshot() ? RegisterSnapshot(GetLatestSnapshot()) : nullptr;
+      const int outcome = SPI_execute_snapshot(
+          plan, values_, nullptr, latest, latest == nullptr ? nullptr : GetTransactionSnapshot(),
+          false, false, 0);
+      if (outcome < 0) {
+        elog(ERROR, "could not look for a key's children: %s", SPI_result_code_string(outcome));
+      }
+      UnregisterSnapshot(latest);
+      rows = SPI_processed;
+    });
+    CommandCounterIncrement();
+    return rows;
+  }
+
+  const Trigger& trigger_;
+  Relation parent_;
+  Relation child_;
+  TupleDesc columns_;
+  RowCodec codec_;
+  const ForeignKeyCacheInfo* key_ = nullptr;
+  List* keys_ = NIL;  // the parent's old rows
+  std::optional<bool> acts_early_;
+  Oid* types_ = nullptr;
+  Datum* values_ = nullptr;
+  int parameters_ = 0;
+};
+
+// With NO ACTION, such a child's own check is enough.
+bool MayHaveNewChildren(const Trigger& trigger, CommandId since) {
+  const List* tables =
+      HasNoAction(trigger) ? NIL : find_all_inheritors(trigger.tgconstrrelid, NoLock, nullptr);
+  bool may = false;
+  for (int i = 0; i < list_length(tables); ++i) {
+    may = may || HasNewVersionsSince(list_nth_oid(tables, i), since);
+  }
+  return may;
+}
+
+}  // namespace
+
+bool SettleRemovedKey(const TriggerData* call) {
+  if (!IsDistributed(call->tg_relation) || !call->tg_trigger->tgisinternal) {
+    return false;
+  }
+  RemovedKeys& batch = RemovedKeysOf(call->tg_trigger->tgoid);
+  const int64 old_row = PositionOf(call->tg_trigslot->tts_tid);
+  const auto in_batch = [&] {
+    return std::count(batch.old_rows.begin(), batch.old_rows.begin() + batch.count, old_row) > 0;
+  };
+  if (!in_batch()) {
+    MemoryContext scratch = NewContext(CurrentMemoryContext);
+    InContext(scratch, [&] { ChildQuery(*call).Run(batch, old_row); });
+    MemoryContextDelete(scratch);
+  }
+  return in_batch() && SubTransactionIsActive(batch.settled_in) &&
+         !MayHaveNewChildren(*call->tg_trigger, batch.settled_by);
+}
+
+void ForgetRemovedKeys() {
+  g_removed_keys = NIL;
+}
+
+}  // namespace pgquorum::sharding
