@@ -49,20 +49,10 @@ inline void InsertIndexEntries(ResultRelInfo* target, TupleTableSlot* slot, ESta
 #endif
 }
 
-// These three keep the indexes and queue the AFTER triggers.
+// These two keep the indexes and queue the AFTER triggers.
 inline void AfterInsert(ResultRelInfo* target, TupleTableSlot* slot, EState* state) {
   InsertIndexEntries(target, slot, state);
   ExecARInsertTriggers(state, target, slot, NIL, nullptr);
-}
-
-inline TM_Result DeleteRow(ResultRelInfo* target, ItemPointer tid, EState* state, CommandId command,
-                           Snapshot crosscheck, TM_FailureData* failure) {
-  const TM_Result result = table_tuple_delete(
-      target->ri_RelationDesc, tid, command, GetActiveSnapshot(), crosscheck, true, failure, false);
-  if (result == TM_Ok) {
-    ExecARDeleteTriggers(state, target, tid, nullptr, nullptr, false);
-  }
-  return result;
 }
 
 inline TM_Result UpdateRow(ResultRelInfo* target, ItemPointer tid, TupleTableSlot* slot,
