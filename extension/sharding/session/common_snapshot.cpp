@@ -6,6 +6,8 @@
 #include "pgcommon/compat_snapshot.h"
 #include "sharding/common_snapshot.h"
 
+#include <algorithm>
+
 namespace pgquorum::sharding {
 namespace {
 
