@@ -289,6 +289,14 @@ Handlers ShardingHandlers(bool member) {
   handlers.describe_relation = BuildIndexesAlone;
   handlers.before_decode = WarnOfDistributedRows;
   handlers.set_paths = Forward<&ModuleHooks::set_paths>;
+  handlers.watches_function = [](Oid function) {
+    AnnounceIfTrigger(function);
+    return WatchesStableFunction(function);
+  };
+  handlers.before_function = [](FmgrInfo* function) {
+    AnnounceIfTrigger(function->fn_oid);
+    CoverFunction(function->fn_oid);
+  };
   handlers.access_object = [](ObjectAccessType access, Oid, Oid object, int) {
     if (access == OAT_FUNCTION_EXECUTE) {
       sharding::NoteAdvisoryLock(object);
@@ -316,7 +324,7 @@ Handlers ShardingHandlers(bool member) {
   handlers.subtransaction = AtShardedSubtransaction;
   handlers.changes_distributed_tables = Forward<&ModuleHooks::has_changes>;
   AddSnapshotHandlers(handlers);
-  AddTriggerHandlers(handlers);
+  WrapForeignKeyTriggers();
   if (member) {
     sharding::SetStandbyHandlers(handlers);
     sharding::WatchDirectChanges(handlers);

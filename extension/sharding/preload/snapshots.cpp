@@ -78,14 +78,6 @@ bool MayShareActiveSnapshot() {
          sharding::IsUnread(GetActiveSnapshot());
 }
 
-// PL/pgSQL prepares a simple expression once, and then evaluates it with many snapshots. None
-// returns a set, so such functions can still be inlined.
-bool WatchesStableFunction(Oid function) {
-  const sharding::ModuleHooks* module =
-      IsUsersStableFunction(function) && !get_func_retset(function) ? CoordinatorModule() : nullptr;
-  return module != nullptr && module->may_read_groups(function);
-}
-
 // After one of its functions has run. Another one may not have been prepared yet.
 bool MayReadGroupsLater(const PlannedStmt* plan) {
   for (int i = 1; i < list_length(plan->invalItems); ++i) {
@@ -98,6 +90,14 @@ bool MayReadGroupsLater(const PlannedStmt* plan) {
 }
 
 }  // namespace
+
+// PL/pgSQL prepares a simple expression once, and then evaluates it with many snapshots. None
+// returns a set, so such functions can still be inlined.
+bool WatchesStableFunction(Oid function) {
+  const sharding::ModuleHooks* module =
+      IsUsersStableFunction(function) && !get_func_retset(function) ? CoordinatorModule() : nullptr;
+  return module != nullptr && module->may_read_groups(function);
+}
 
 void CoverFunction(Oid function) {
   if ((sharding::IsQueryingBuiltin(function) || IsUsersStableFunction(function)) &&
@@ -164,8 +164,6 @@ void AddSnapshotHandlers(Handlers& handlers) {
   AroundBuiltin<F_PG_EXPORT_SNAPSHOT, ExportAtShardGroups>();
   handlers.take_utility = ImportAtShardGroups;
   handlers.before_utility = CoverUtilitySnapshot;
-  handlers.watches_function = WatchesStableFunction;
-  handlers.before_function = [](FmgrInfo* function) { CoverFunction(function->fn_oid); };
 }
 
 }  // namespace pgquorum::hooks

@@ -6,6 +6,7 @@
 namespace pgquorum::hooks {
 
 void AddSnapshotHandlers(Handlers& handlers);
+bool WatchesStableFunction(Oid function);
 // When an expression with the function is prepared, or a watched function is called.
 void CoverFunction(Oid function);
 // A function that chooses chunks or partitions runs before its query has taken any snapshot.

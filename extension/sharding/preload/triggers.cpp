@@ -24,6 +24,8 @@ void WrapParentTriggers() {
   (AroundBuiltin<kFunctions, UnlessKeyIsSettled>(), ...);
 }
 
+}  // namespace
+
 void AnnounceIfTrigger(Oid function) {
   const sharding::ModuleHooks* module = sharding::FindBridge()->module;
   if (module != nullptr && module->has_changes() && get_func_rettype(function) == TRIGGEROID) {
@@ -31,25 +33,11 @@ void AnnounceIfTrigger(Oid function) {
   }
 }
 
-}  // namespace
-
-void AddTriggerHandlers(Handlers& handlers) {
+void WrapForeignKeyTriggers() {
   WrapParentTriggers<F_RI_FKEY_NOACTION_DEL, F_RI_FKEY_NOACTION_UPD, F_RI_FKEY_RESTRICT_DEL,
                      F_RI_FKEY_RESTRICT_UPD, F_RI_FKEY_CASCADE_DEL, F_RI_FKEY_CASCADE_UPD,
                      F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETNULL_UPD, F_RI_FKEY_SETDEFAULT_DEL,
                      F_RI_FKEY_SETDEFAULT_UPD>();
-  // A statement looks a trigger's function up when it first fires. One with SECURITY DEFINER or SET
-  // is watched without that question.
-  static const auto watches = handlers.watches_function;
-  static const auto before = handlers.before_function;
-  handlers.watches_function = [](Oid function) {
-    AnnounceIfTrigger(function);
-    return watches(function);
-  };
-  handlers.before_function = [](FmgrInfo* function) {
-    AnnounceIfTrigger(function->fn_oid);
-    before(function);
-  };
 }
 
 }  // namespace pgquorum::hooks

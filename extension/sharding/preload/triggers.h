@@ -5,7 +5,10 @@
 
 namespace pgquorum::hooks {
 
-// After AddSnapshotHandlers().
-void AddTriggerHandlers(Handlers& handlers);
+// In the postmaster.
+void WrapForeignKeyTriggers();
+// When a function is looked up, which a statement does as a trigger first fires. Also when a
+// watched one is called: with SECURITY DEFINER or SET, the look-up passes no hook.
+void AnnounceIfTrigger(Oid function);
 
 }  // namespace pgquorum::hooks
