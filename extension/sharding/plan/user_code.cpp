@@ -1,5 +1,7 @@
 #include "extension/sharding/plan/user_code.h"
 
+#include "extension/sharding/session/function_reach.h"
+
 extern "C" {
 #include "access/htup_details.h"
 #include "catalog/pg_proc.h"
@@ -112,7 +114,7 @@ bool OnlyComputes(const Trigger& trigger, const List* column_names) {
       TextDatumGetCString(SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null));
   ReleaseSysCache(row);
   return strcmp(get_language_name(language, false), "plpgsql") == 0 &&
-         TextOnlyComputes(source, column_names);
+         TextOnlyComputes(source, column_names) && !ImplicitCallsMayQuery();
 }
 
 }  // namespace pgquorum::sharding

@@ -6,6 +6,7 @@
 extern "C" {
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "catalog/dependency.h"
 #include "catalog/pg_cast.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
@@ -13,6 +14,7 @@ extern "C" {
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
 #include "commands/proclang.h"
+#include "commands/extension.h"
 #include "parser/scansup.h"
 #include "utils/catcache.h"
 #include "utils/inval.h"
@@ -63,6 +65,22 @@ bool CallsImplicitly(const FormData_pg_depend& use) {
     default:
       return use.classid == CastRelationId || use.classid == ConstraintRelationId;
   }
+}
+
+template <typename F>
+void ForEachImplicitCall(F visit) {
+  ScanKeyData key;
+  ScanKeyInit(&key, Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+              ObjectIdGetDatum(ProcedureRelationId));
+  Relation uses = table_open(DependRelationId, AccessShareLock);
+  SysScanDesc scan = systable_beginscan(uses, DependReferenceIndexId, true, nullptr, 1, &key);
+  while (HeapTuple row = systable_getnext(scan)) {
+    if (const auto* use = reinterpret_cast<Form_pg_depend>(GETSTRUCT(row)); CallsImplicitly(*use)) {
+      visit(use->refobjid);
+    }
+  }
+  systable_endscan(scan);
+  table_close(uses, AccessShareLock);
 }
 
 // Names are looked up in all schemas, because the search path of a call is not known.
@@ -122,19 +140,7 @@ class ReachSearch {
 
   // Any text may use any operator, cast, aggregate or domain.
   void AddImplicitCalls() {
-    ScanKeyData key;
-    ScanKeyInit(&key, Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-                ObjectIdGetDatum(ProcedureRelationId));
-    Relation uses = table_open(DependRelationId, AccessShareLock);
-    SysScanDesc scan = systable_beginscan(uses, DependReferenceIndexId, true, nullptr, 1, &key);
-    while (HeapTuple row = systable_getnext(scan)) {
-      if (const auto* use = reinterpret_cast<Form_pg_depend>(GETSTRUCT(row));
-          CallsImplicitly(*use)) {
-        AddFunctionById(use->refobjid);
-      }
-    }
-    systable_endscan(scan);
-    table_close(uses, AccessShareLock);
+    ForEachImplicitCall([this](Oid function) { AddFunctionById(function); });
   }
 
   // It takes every reading of the text, so that it need not know where strings and comments end:
@@ -194,6 +200,21 @@ class ReachSearch {
 };
 
 }  // namespace
+
+bool ImplicitCallsMayQuery() {
+  bool may = false;
+  ForEachImplicitCall([&may](Oid id) {
+    if (HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(id))) {
+      const auto* function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
+      may = may ||
+            ((function->provolatile == PROVOLATILE_VOLATILE || MayQueryAsStable(row)) &&
+             IsUsersObject(id, function->pronamespace) &&
+             getExtensionOfObject(ProcedureRelationId, id) != get_extension_oid("pgquorum", false));
+      ReleaseSysCache(row);
+    }
+  });
+  return may;
+}
 
 FunctionReach ReachOfFunction(Oid function) {
   if (g_name_changes == 0) {

@@ -10,5 +10,7 @@ enum class FunctionReach : uint8_t { kNoTable, kOrdinaryTables, kDistributedTabl
 
 // InvalidOid stands for an unknown function.
 FunctionReach ReachOfFunction(Oid function);
+// Whether any operator, cast, aggregate or constraint calls a user's function that may read tables.
+bool ImplicitCallsMayQuery();
 
 }  // namespace pgquorum::sharding

@@ -168,6 +168,8 @@ def upserts_wait_only_for_triggers_that_look(test, cluster):
         {stamp("NEW.title := sum(votes) FROM tickets")}; {upsert("497, 503")}
         CREATE FUNCTION total() RETURNS int LANGUAGE sql AS 'SELECT count(*) FROM tickets WHERE id > 600'
         {stamp("NEW.title := total()")}; {upsert("603, 605")}
+        CREATE FUNCTION plus_total(int) RETURNS int LANGUAGE sql AS 'SELECT $1 + count(*) FROM tickets'
+        CREATE OPERATOR ## (RIGHTARG = int, FUNCTION = plus_total); {stamp("NEW.title := ## 1")}; {upsert("510, 515")}
         DROP TRIGGER stamp ON tickets; ALTER TABLE tickets ADD CHECK (total() < 6) NOT VALID; {upsert("606, 608")}
         TABLE tickets""")
 
