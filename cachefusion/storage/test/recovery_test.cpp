@@ -107,7 +107,7 @@ TEST(RecoveryPages, NewOnesAreWrittenTogether) {
   }
   fs.requests = {};
   ASSERT_TRUE(RecoverWith(fs).ok());
-  EXPECT_EQ(fs.requests.writes, 1);
+  EXPECT_EQ(fs.requests.writes, 8);  // of 64 kB at most
   for (uint32_t block = 0; block < 60; ++block) {
     ASSERT_EQ(fs.Content(SegmentPath())[block * kPageBytes + 1000], 'x') << block;
   }
