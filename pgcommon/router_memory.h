@@ -73,6 +73,7 @@ struct RouterMemory {
   std::atomic<uint32_t> tickets;
   std::atomic<bool> has_had_clients;
   std::atomic<bool> spreads_writes;        // query_routing is all_instances
+  std::atomic<uint64_t> spread_requests;   // as in NodeStatus
   std::atomic<uint32_t> replay_held_by;    // the client whose read replay waits for; 0: none
   std::atomic<int64_t> replay_held_since;  // when that WAL arrived
   std::atomic<bool> login_needs_replay;    // since that wait began

@@ -78,21 +78,31 @@ const DataNode* Balancer::Choose(const Topology& topology, std::span<const Candi
   for (const Candidate* candidate : qualified_) {
     fewest = std::min(fewest, candidate->busy_backends);
   }
+  const bool by_connections = topology.mode == BalanceMode::kLeastConnections;
+  uint64_t own = 0;
+  shares_.clear();
+  for (const Candidate* c : qualified_) {
+    const bool busier = by_connections && c->busy_backends > fewest;
+    shares_.push_back({c->node->id, busier ? 0 : Share(topology, *c->node), c->offered});
+    own = c->own ? c->node->id : own;
+  }
+  const bool local = request.with_primary && !by_connections && PreferOwnNode(own, shares_);
+  return ChooseInTurn(local ? local_credits_ : credits_);
+}
+
+const DataNode* Balancer::ChooseInTurn(Credits& credits) const {
   const DataNode* chosen = nullptr;
   int64_t total = 0;
-  for (const Candidate* candidate : qualified_) {
-    if (topology.mode == BalanceMode::kLeastConnections && candidate->busy_backends > fewest) {
-      continue;
-    }
-    const int64_t share = Share(topology, *candidate->node);
-    total += share;
-    const int64_t credit = credit_[candidate->node->id] += share;
-    if (chosen == nullptr || credit > credit_[chosen->id]) {
-      chosen = candidate->node;
+  for (std::size_t i = 0; i < shares_.size(); ++i) {
+    const NodeShare& node = shares_[i];
+    total += node.share;
+    const int64_t credit = credits[node.node] += node.share;
+    if (node.share > 0 && (chosen == nullptr || credit > credits[chosen->id])) {
+      chosen = qualified_[i]->node;
     }
   }
   if (chosen != nullptr) {
-    credit_[chosen->id] -= total;
+    credits[chosen->id] -= total;
   }
   return chosen;
 }

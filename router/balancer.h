@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "router/control.h"
+#include "router/locality.h"
 
 namespace pgquorum::router {
 
@@ -19,6 +20,8 @@ struct Candidate {
   bool remote = false;  // in another region than the router
   bool lags = false;
   bool keeps_up = false;  // it is probably ahead of `position` by now
+  bool own = false;       // the router's
+  int64_t offered = 0;    // its OfferedLoad
 };
 
 struct ReadRequest {
@@ -39,12 +42,17 @@ class Balancer {
   void SetFollowedTables(std::vector<uint32_t> tables) { followed_ = std::move(tables); }
 
  private:
+  // Smooth weighted round robin: each choice credits all, and debits the chosen one.
+  using Credits = std::map<uint64_t, int64_t>;
+
   const DataNode* ChooseHome(uint32_t table) const;
+  const DataNode* ChooseInTurn(Credits& credits) const;
 
   std::vector<uint32_t> followed_;
-  // Smooth weighted round robin: each choice credits all, and debits the chosen one.
-  std::map<uint64_t, int64_t> credit_;
+  Credits credits_;
+  Credits local_credits_;  // PreferOwnNode() has another scale
   std::vector<const Candidate*> qualified_;
+  std::vector<NodeShare> shares_;  // of each of those
 };
 
 }  // namespace pgquorum::router

@@ -62,6 +62,7 @@ enum class Topic : char {
   kTerminate = 't',   // to the server: the process id of a pooled backend
   kHorizon = 'z',     // to the server: an xid that vacuum must keep; answered with its WalPosition
   kFollowed = 'u',    // to the server: tables (affinity.h); answered with those of all routers
+  kSpread = 'x',      // to its own server: how many more requests it has spread (locality.h)
   kSignal = 's',      // from the server: a Question with a ClientSignal
   kAnswer = 'a',      // to the server, for any Question
   // From a pooled backend.
@@ -190,13 +191,14 @@ struct NodeStatus {
   uint64_t vacate = 0;    // rises when idle backends are in a statement's way
   bool instance = false;  // it can write fusion tables
   Appended<Allowance> allowance = {};
+  Appended<uint64_t> spread_requests = {};  // by its own router, while standbys coordinate
   // Of a standby: the oldest xid that a routed read needs, or will.
   Appended<uint32_t> horizon = {};
   Appended<bool> replay_waits = {};  // for a routed read; only with `horizon`
   static auto Fields(auto& v) {
     return std::tie(v.boot_id, v.standby, v.admits_clients, v.writable, v.epoch, v.paused,
-                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance, v.horizon,
-                    v.replay_waits);
+                    v.position, v.connection_slots, v.vacate, v.instance, v.allowance,
+                    v.spread_requests, v.horizon, v.replay_waits);
   }
 };
 

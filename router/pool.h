@@ -39,6 +39,7 @@ struct Waiter {
 
 // Of all pools on a node.
 struct NodeUse {
+  OfferedLoad offered;
   uint64_t backends = 0;
   uint64_t lent = 0;
   uint64_t write_transactions = 0;

@@ -96,13 +96,14 @@ Pool* Pools::Route(const Wish& wish) {
       const bool refuses = pool != pools_.end() && Refuses(*pool->second);
       if (Admits(link.get(), wish.purpose) && !refuses &&
           (!IsReader(wish.purpose) || horizon_.Covers(id))) {
-        candidates_.push_back({&link->node(), link.get() == view_.primary(),
-                               link->status()->position, nodes_[id].lent,
-                               link->node().region != view_.own().node().region, view_.Lags(*link),
-                               view_.KeepsUp(*link)});
+        candidates_.push_back(
+            {&link->node(), link.get() == view_.primary(), link->status()->position,
+             nodes_[id].lent, link->node().region != view_.own().node().region, view_.Lags(*link),
+             view_.KeepsUp(*link), link.get() == &view_.own(), nodes_[id].offered.requests()});
       }
     }
     if (const DataNode* node = balancer_.Choose(view_.topology(), candidates_, wish.read)) {
+      spread_requests_ += wish.read.with_primary ? 1 : 0;
       const bool writer =
           wish.purpose == Purpose::kInstance && view_.Find(node->id) == view_.primary();
       return &PoolFor(wish, node->id, writer ? Purpose::kReadWrite : wish.purpose);
@@ -172,6 +173,17 @@ void Pools::ShareFollowedTables(const std::vector<uint32_t>& tables) {
                      balancer_.SetFollowedTables(std::move(*decoded));
                    }
                  });
+  }
+}
+
+// Its own count comes back by the same way as the others', and so is as old.
+void Pools::ShareOfferedLoad() {
+  if (const uint64_t count = std::exchange(spread_requests_, 0);
+      count != 0 && !view_.own().congested()) {
+    view_.own().Tell(Topic::kSpread, count);
+  }
+  for (const auto& [id, link] : view_.links()) {
+    nodes_[id].offered.Sample(link->status().value_or(NodeStatus()).spread_requests);
   }
 }
 
@@ -339,6 +351,7 @@ void Pools::Expire(std::list<Waiter>& queue, const std::string& cause) {
 }
 
 void Pools::Tick() {
+  ShareOfferedLoad();
   horizon_.Tick([this](uint64_t node) {
     return std::ranges::any_of(pools_, [node](const auto& entry) {
       const Pool& pool = *entry.second;

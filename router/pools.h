@@ -51,6 +51,7 @@ class Pools {
   using Key = std::tuple<const Identity*, uint64_t, Purpose>;
 
   Pool* Route(const Wish& wish);
+  void ShareOfferedLoad();
   Pool& PoolFor(const Wish& wish, uint64_t node, Purpose purpose);
   Pool& PoolOf(const Backend& backend) const;
   bool Admits(const ControlLink* link, Purpose purpose) const;
@@ -73,6 +74,7 @@ class Pools {
   std::map<uint64_t, NodeUse> nodes_;
   std::map<Key, std::unique_ptr<Pool>> pools_;
   std::list<Waiter> unrouted_;
+  uint64_t spread_requests_ = 0;  // since the last tick
   uint64_t queue_timeouts_ = 0;
   bool waiting_ = false;  // a queue may be not empty
   bool reroute_ = false;

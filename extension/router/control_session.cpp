@@ -158,6 +158,8 @@ class ControlSession {
       shmem::WakeControlSessions();
     } else if (topic == Topic::kFollowed) {
       AnswerFollowedTables(payload);
+    } else if (topic == Topic::kSpread && sharding::StandbysCoordinate()) {
+      shmem::RouterMemory().spread_requests += Decode<uint64_t>(payload).value_or(0);
     } else if (topic == Topic::kAnswer) {
       DeliverAnswer(payload);
     } else if (topic == Topic::kTerminate) {
@@ -191,6 +193,7 @@ class ControlSession {
     if (std::exchange(status_, without_position) != without_position || now >= heartbeat_ns_) {
       heartbeat_ns_ = now + kHeartbeatNs;
       status.position = CurrentPosition();
+      status.spread_requests = shmem::RouterMemory().spread_requests.load();
       if (status.standby) {
         status.horizon = HorizonOfReaders();
         status.replay_waits = shmem::RouterMemory().replay_held_by != 0;

@@ -97,6 +97,16 @@ def routers_spread_transactions(_, cluster):
     assert cluster.value(f"SELECT n FROM tenants WHERE id = {one}") == 8
 
 
+def equally_busy_routers_keep_to_their_nodes(_, cluster):
+    clients = {node: Session(cluster.by_routers(), node) for node in cluster.nodes}
+    where = f"SELECT current_setting('port') FROM tenants WHERE id = {cluster.keys[0]}"
+
+    def strays():
+        return sum(cluster.node_of_port(client(where)[0][0]) != node for _ in range(20) for node, client in clients.items())
+    wait_for(lambda: strays() == 0, "no transaction leaves its node")
+    wait_for(lambda: len({clients["node2"](where)[0] for _ in range(60)}) == 3, "the only busy router spreads again")
+
+
 def a_commit_does_not_overtake_a_prepared_one(_, cluster):
     bank = Bank(cluster)
     session, transfer = standby(cluster), HeldTransfer(bank)
@@ -178,4 +188,5 @@ def the_setting_ends_it(_, cluster):
 
 main(a_standby_gives_the_primarys_results, the_rest_needs_the_primary, routers_spread_transactions, a_change_drains_the_standbys,
      every_change_outdates_a_standby, a_deadlock_through_a_standby_ends, a_commit_does_not_overtake_a_prepared_one,
-     a_copy_of_an_ordinary_table_is_fresh, inserts_lead_to_an_analysis, the_setting_ends_it, shared=coordinators)
+     a_copy_of_an_ordinary_table_is_fresh, inserts_lead_to_an_analysis, equally_busy_routers_keep_to_their_nodes,
+     the_setting_ends_it, shared=coordinators)
