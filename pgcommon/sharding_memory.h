@@ -32,6 +32,10 @@ struct GroupSlot {
   slock_t standby_mutex;
   GroupCommit standby_commit;
   uint64_t standby_version;
+  // When the group's primary started: as last seen, and as seen before the resolver last collected
+  // the standbys' commits.
+  std::atomic<int64_t> seen_start_us;
+  std::atomic<int64_t> collected_start_us;
 };
 
 // A database that has shard groups.

@@ -28,9 +28,8 @@ uint64 OwnTimelineTag() {
   return uint64{GetWALInsertionTimeLine()} << kTimelineShift | static_cast<uint32>(PgStartTime);
 }
 
-template <typename T>
-void RaiseTo(std::atomic<T>& highest, T value) {
-  T seen = highest;
+void RaiseTo(std::atomic<uint64_t>& highest, uint64_t value) {
+  uint64_t seen = highest;
   while (seen < value && !highest.compare_exchange_weak(seen, value)) {
   }
 }
@@ -70,7 +69,10 @@ void DemandCommit(int group, const GroupCommit& commit) {
   GroupSlot& slot = SlotOfGroup(group);
   RaiseTo(slot.commit_timeline, commit.timeline);
   RaiseTo(slot.commit_lsn, commit.lsn);
-  RaiseTo(slot.written_us, commit.time_us);
+  // It changes even if the clock has stepped back: the resolver forgets a time that has not.
+  for (int64_t seen = slot.written_us;
+       !slot.written_us.compare_exchange_weak(seen, Max(seen + 1, commit.time_us));) {
+  }
 }
 
 void NoteCommit(int group, const Link& link, uint64 version) {
@@ -92,17 +94,17 @@ void NoteCommit(int group, const Link& link, uint64 version) {
   SpinLockRelease(&slot.standby_mutex);
 }
 
-PGQUORUM_FUNCTION(pgquorum_standby_commit) {
-  GroupSlot& slot = SlotOfGroup(static_cast<int>(PG_GETARG_UINT32(0) % kMaxGroups));
+const char* StandbyCommit(int group, uint64 version) {
+  GroupSlot& slot = SlotOfGroup(group);
   SpinLockAcquire(&slot.standby_mutex);
   const GroupCommit commit = slot.standby_commit;
-  const uint64 version = slot.standby_version;
+  const bool current = slot.standby_version == version;
   SpinLockRelease(&slot.standby_mutex);
-  if (version != DatumGetUInt64(PG_GETARG_DATUM(1))) {
-    PG_RETURN_NULL();
+  if (!current) {
+    return nullptr;
   }
-  return CStringGetTextDatum(psprintf("%" PRIu64 " %" PRIu64 " %" PRId64, commit.timeline,
-                                      commit.lsn, GetCurrentTimestamp() - commit.time_us));
+  return psprintf("%" PRIu64 " %" PRIu64 " %" PRId64, commit.timeline, commit.lsn,
+                  GetCurrentTimestamp() - commit.time_us);
 }
 
 const char* UnrecordedCommit(int group) {

@@ -16,6 +16,8 @@ bool HasCommit(uint64 timeline_tag, XLogRecPtr lsn);
 // At the coordinator, after a commit that wrote through `link`. A standby keeps it with its
 // catalog version, until the resolver asks. Does not raise.
 void NoteCommit(int group, const Link& link, uint64 version);
+// For the resolver: its timeline, position and age; null if it had another version.
+const char* StandbyCommit(int group, uint64 version);
 // New connections to the group insist on it until the watermark covers it.
 void DemandCommit(int group, const GroupCommit& commit);
 // JSON for shard_check_watermark(); null if the recorded watermark covers all commits.

@@ -65,6 +65,11 @@ PGQUORUM_FUNCTION(pgquorum_unrecorded_commit) {
   return TextOrNull(fcinfo, UnrecordedCommit(GroupArgument(fcinfo)));
 }
 
+PGQUORUM_FUNCTION(pgquorum_standby_commit) {
+  return TextOrNull(fcinfo,
+                    StandbyCommit(GroupArgument(fcinfo), DatumGetUInt64(PG_GETARG_DATUM(1))));
+}
+
 PGQUORUM_FUNCTION(pgquorum_forget_commit_position) {
   GroupSlot& slot = SlotOfGroup(GroupArgument(fcinfo));
   slot.commit_lsn = 0;

@@ -1,6 +1,7 @@
 #include "extension/sharding/session/link.h"
 
 #include "extension/sharding/commit_position.h"
+#include "extension/sharding/standby/versions.h"
 #include "pgcommon/ask.h"
 #include "pgcommon/remote/conninfo.h"
 #include "pgcommon/shmem.h"
@@ -25,11 +26,36 @@ constexpr char kLinkOptions[] =
     "-c tcp_keepalives_count=5 -c client_min_messages=error -c default_table_access_method=heap -c "
     "jit=off";
 constexpr long kGreetingMs = 10'000;
+constexpr long kCollectionPollMs = 20;
 
 // A shutdown, or a closed write gate.
 bool EndsService(const PGresult* result) {
   const char* code = PQresultErrorField(result, PG_DIAG_SQLSTATE);
   return code != nullptr && (strncmp(code, "57P", 3) == 0 || strcmp(code, "25006") == 0);
+}
+
+// A server that has started anew may have been reverted, and lack a commit that only a standby
+// knows. So the resolver asks them first. The standbys themselves get no catalog version until
+// then.
+bool AwaitStandbysCommits(Link& link, int group) {
+  const bool is_resolver = MyProcPid == OwnSlot().resolver_pid;
+  if (!is_resolver && (OnStandby() || ReadVersions()[static_cast<Size>(group)].version == 0)) {
+    return true;
+  }
+  if (!link.Run("SELECT 1e6 * extract(epoch FROM pg_postmaster_start_time())", kGreetingMs)) {
+    return false;
+  }
+  const int64 start_us = strtoi64(link.FirstValue(), nullptr, 10);
+  GroupSlot& slot = SlotOfGroup(group);
+  for (const Stopwatch waited = Stopwatch::Started(); slot.collected_start_us != start_us;
+       Nap(kCollectionPollMs)) {
+    slot.seen_start_us = start_us;
+    if (is_resolver || waited.HasRun(kUnreachableMs)) {
+      return is_resolver;
+    }
+    WakeResolver();
+  }
+  return true;
 }
 
 }  // namespace
@@ -86,6 +112,12 @@ bool Link::OpenPrimary(const GroupAddress& address, StringInfo failures, const C
 bool Link::OpenGroup(int group, StringInfo failures, const Coordinator& self, GroupSet watched) {
   const GroupAddress address = AddressOf(group);
   if (!OpenPrimary(address, failures, self, watched)) {
+    return false;
+  }
+  if (!AwaitStandbysCommits(*this, group)) {
+    appendStringInfoString(failures, succeeded() ? "the resolver has yet to check its new primary\n"
+                                                 : PQresultErrorMessage(result()));
+    Disconnect();
     return false;
   }
   // In this order: the resolver records a watermark before it forgets the commit.

@@ -18,10 +18,8 @@ extern "C" {
 
 namespace pgquorum::sharding {
 
-void StandbyReports::AskAll(const char* sql) {
-  for (auto& [name, member] : members_) {
-    member.answer.clear();
-  }
+std::map<std::string, std::string> StandbyReports::AskAll(const char* sql) {
+  std::map<std::string, std::string> answers;
   static shared::NodeView view;  // too large for the stack
   for (const shared::MemberView& node :
        std::span(view.members, shmem::Attach()->node.Read(view) ? view.member_count : 0)) {
@@ -36,11 +34,17 @@ void StandbyReports::AskAll(const char* sql) {
       answered = (member.link.is_open() && member.link.Run(sql, kSilenceMs)) ||
                  (member.link.OpenMember(node.name.data, router::kQueryShareName) &&
                   member.link.Run(sql, kSilenceMs));
+      if (!std::exchange(member.silent, !answered) && !answered) {
+        ereport(WARNING, (errmsg("standby \"%s\" did not report its writes to distributed tables",
+                                 node.name.data),
+                          errdetail_internal("%s", remote::ErrorMessage(member.link.result()))));
+      }
     });
     if (answered) {
-      member.answer = PQgetvalue(member.link.result(), 0, 0);
+      answers[node.name.data] = PQgetvalue(member.link.result(), 0, 0);
     }
   }
+  return answers;
 }
 
 // Each commit only once: an adoption may have accepted its loss since.
@@ -65,9 +69,8 @@ void StandbyReports::CollectCommits(int group) {
   const char* sql =
       psprintf("SELECT pgquorum_internal.standby_commit(%d, %" PRIu64 ")", group, version);
   Demand(group, version, AskHere(sql).value_or(""));  // from before this server's promotion
-  AskAll(sql);
-  for (const auto& [name, member] : members_) {
-    Demand(group, version, member.answer);
+  for (const auto& [name, answer] : AskAll(sql)) {
+    Demand(group, version, answer);
   }
 }
 
@@ -75,19 +78,19 @@ void StandbyReports::CollectInserts() {
   if (!Shared().standbys_coordinate || !since_inserts_.Lap(autovacuum_naptime * 1000L)) {
     return;
   }
-  AskAll("SELECT pgquorum_internal.inserted_rows()");
-  for (auto& [name, member] : members_) {
-    if (member.answer.empty()) {
-      continue;
-    }
+  for (const auto& [name, answer] : AskAll("SELECT pgquorum_internal.inserted_rows()")) {
+    Member& member = members_[name];
     std::map<Oid, int64> earlier = std::exchange(member.inserted, {});
-    std::istringstream rows(member.answer);
+    std::istringstream rows(answer);
     for (Oid table = InvalidOid; rows >> table && rows >> member.inserted[table];) {
       // A lower count has been reset.
       const int64 total = member.inserted[table];
       const int64 added = total - (total < earlier[table] ? 0 : earlier[table]);
+      if (added == 0) {
+        continue;
+      }
       std::ignore = InTransaction([&] {
-        if (added > 0 && FindTable(table)) {
+        if (FindTable(table)) {
           compat::AddRowCounts({.database = MyDatabaseId, .table = table, .changed = added});
         }
       });

@@ -18,12 +18,12 @@ class StandbyReports {
  private:
   struct Member {
     Link link;
-    std::string answer;
+    bool silent = false;
     std::map<Oid, int64> inserted;  // as last reported
   };
 
-  // Sets each member's answer: empty if it gives none.
-  void AskAll(const char* sql);
+  // The answers by member. It warns once of a live standby that gives none.
+  std::map<std::string, std::string> AskAll(const char* sql);
   void Demand(int group, uint64 version, const std::string& report);
 
   std::map<std::string, Member> members_;

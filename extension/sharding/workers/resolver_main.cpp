@@ -74,11 +74,8 @@ class Resolver final : public ResolverHost {
     if (!InTransaction([&] {
            running = LockAcquire(&tag, ShareLock, false, true) == LOCKACQUIRE_NOT_AVAIL;
          }).ok()) {
-      ereport(
-          FATAL,
-          (errmsg(
-              "could not tell whether a distributed transaction is running")));  // neither guess is
-                                                                                 // safe
+      // Neither guess is safe.
+      ereport(FATAL, (errmsg("could not tell whether a distributed transaction is running")));
     }
     return running;
   }
@@ -186,8 +183,11 @@ class Resolver final : public ResolverHost {
 
   void Connect(int group) {
     const Link& link = links_[group];
-    if (!link.is_open()) {
+    GroupSlot& slot = SlotOfGroup(group);
+    if (const int64_t start_us = slot.seen_start_us;
+        !link.is_open() || start_us != slot.collected_start_us) {
       standbys_.CollectCommits(group);
+      slot.collected_start_us = start_us;
     }
     StringInfo failures = makeStringInfo();
     if (!Open(group, failures) || !has_contacts_) {

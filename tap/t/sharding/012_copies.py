@@ -134,8 +134,11 @@ def a_standbys_commit_counts_before_its_watermark(test):
     holder = AdminSession(cluster)
     with reverted_afterwards(cluster.groups["shard1"]):
         cluster.await_coordinating()
-        holder("BEGIN; SELECT FROM pgquorum_internal.shard_contact FOR UPDATE")
+        holder("BEGIN; LOCK pgquorum_internal.shard_decision")
+        wait_for(lambda: holder("SELECT FROM pg_locks WHERE NOT granted"), "the resolver is held up")
         cluster.sql("INSERT INTO t SELECT generate_series(1, 1000)", node="node2")
+    cluster.groups["shard1"].await_healthy()
+    AdminSession(cluster).fails(f"SET pgquorum.shard_timeout = '1s'; {COUNT}", "08006")
     holder("ROLLBACK")
     await_refusal(cluster, "gone back in time")
     holder(ADOPT % "force => true")
