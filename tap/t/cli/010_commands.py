@@ -200,7 +200,7 @@ def doctor_says_what_to_change(test, cluster):
     for check in ("failure-domains", "alert-rules", "wal-archive", "state-volume", "recovery-time"):
         assert found[check][0] == "warning", (check, found)
     assert found["latency"][0] != "unchecked" and found["alert-delivery"][0] == "ok", found
-    assert all(f"`{check}`" in (DOCS / "setup/doctor.md").read_text() for check in found), found
+    assert all(f"`{check}`" in (DOCS / "reference/doctor.md").read_text() for check in found), found
     shell("doctor --strict", code=3)
     shell("cluster pause")
     result, advice = findings(shell, code=3)["automatic-failover"]
