@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A cluster of release 0.1.0 gets routers by the steps of docs/connect/router.md."""
+"""A cluster of release 0.1.0 gets routers by the steps of docs/operate/upgrading.md."""
 import pathlib
 import re
 
@@ -9,7 +9,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.ports import free_ports
 from pgquorum_tap.upgrade import UpgradableCluster
 
-MANUAL = pathlib.Path(__file__).parents[3] / "docs" / "connect/router.md"
+MANUAL = pathlib.Path(__file__).parents[3] / "docs" / "operate/upgrading.md"
 
 
 def add_entries(cluster, node):
