@@ -1,6 +1,6 @@
 // What the files that list the metrics of /metrics share. Each metric is one call with its name,
-// its help text and its value; tap/t/monitoring/002_metrics.py keeps docs/monitor/metrics.md equal
-// to them.
+// its help text and its value; tap/t/monitoring/002_metrics.py keeps docs/reference/metrics.md
+// equal to them.
 #pragma once
 
 #include <string>

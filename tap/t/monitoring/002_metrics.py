@@ -16,7 +16,7 @@ from pgquorum_tap.web import request
 
 RULES = ROOT / "deploy/prometheus/pgquorum-rules.yml"
 DASHBOARD = ROOT / "deploy/grafana/dashboard.json"
-REFERENCE = ROOT / "docs/monitor/metrics.md"
+REFERENCE = ROOT / "docs/reference/metrics.md"
 FEATURES = ("pgquorum_multimaster_", "pgquorum_fusion_")
 # backup/001_backup_and_restore, instances/001_statements, regions/001_stretched, router/004_reads and sharding/ look at these.
 ELSEWHERE = ("pgquorum_backup_", "pgquorum_cache_fusion_", "pgquorum_regions_", "pgquorum_router_", "pgquorum_sharding_")
