@@ -1,12 +1,14 @@
 #include "extension/sharding/plan/user_code.h"
 
 #include "extension/sharding/session/function_reach.h"
+#include "extension/sharding/session/function_words.h"
+#include "extension/sharding/stable_functions.h"
 
 extern "C" {
 #include "access/htup_details.h"
 #include "catalog/pg_proc.h"
+#include "common/keywords.h"
 #include "optimizer/optimizer.h"
-#include "parser/scansup.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/syscache.h"
@@ -30,53 +32,129 @@ bool HasEffects(Oid function) {
 }
 
 // In any schema. Inside a trigger, even a stable function gets a new snapshot.
-bool NamesObservingFunction(const char* word) {
-  CatCList* rows = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(word));
-  bool observes = false;
-  for (int i = 0; i < rows->n_members; ++i) {
+bool NamedFunctionsOnlyCompute(const char* name) {
+  CatCList* rows = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+  bool compute = true;
+  for (int i = 0; compute && i < rows->n_members; ++i) {
     const auto* function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(&rows->members[i]->tuple));
-    observes = observes || (function->oid < FirstGenbkiObjectId
-                                ? HasEffects(function->oid) || strstr(word, "_to_xml") != nullptr
-                                : function->provolatile != PROVOLATILE_IMMUTABLE &&
-                                      function->prorettype != TRIGGEROID);
+    compute = function->oid < FirstGenbkiObjectId
+                  ? !HasEffects(function->oid) && !IsQueryingBuiltin(function->oid)
+                  : function->prorettype == TRIGGEROID ||
+                        (function->provolatile == PROVOLATILE_IMMUTABLE &&
+                         function->pronargdefaults == 0);
   }
   ReleaseSysCacheList(rows);
-  return observes;
+  return compute;
 }
 
-// `rest` is the text after the word.
-bool DoesMoreThanCompute(std::string_view before, std::string_view word, const char* rest) {
-  static constexpr auto kCommands = std::to_array<std::string_view>(
-      {"alias",   "alter",    "call", "copy", "create", "do",      "drop",
-       "execute", "into",     "lock", "move", "notify", "reset",   "set",
-       "table",   "truncate", "info", "log",  "notice", "warning", "debug"});
-  const char next = rest[strspn(rest, " \t\r\n")];
-  return std::ranges::find(kCommands, word) != kCommands.end() ||
-         (word == "from" && before != "distinct") ||
-         // These could replace any column.
-         ((word == "new" || word == "old") && (next == ':' || next == '=')) ||
-         (before == "return" && word != "new" && word != "old" && word != "null");
+// Every command of SQL needs a keyword that this refuses. INSERT, UPDATE and DELETE are values of
+// TG_OP.
+bool IsWordOfExpression(const char* name) {
+  static constexpr auto kKeywords = std::to_array<std::string_view>({"after",
+                                                                     "all",
+                                                                     "and",
+                                                                     "any",
+                                                                     "array",
+                                                                     "as",
+                                                                     "at",
+                                                                     "before",
+                                                                     "begin",
+                                                                     "by",
+                                                                     "case",
+                                                                     "cast",
+                                                                     "collate",
+                                                                     "current_date",
+                                                                     "current_role",
+                                                                     "current_time",
+                                                                     "current_timestamp",
+                                                                     "current_user",
+                                                                     "day",
+                                                                     "declare",
+                                                                     "default",
+                                                                     "delete",
+                                                                     "distinct",
+                                                                     "double",
+                                                                     "else",
+                                                                     "end",
+                                                                     "false",
+                                                                     "hour",
+                                                                     "if",
+                                                                     "in",
+                                                                     "insert",
+                                                                     "localtime",
+                                                                     "localtimestamp",
+                                                                     "minute",
+                                                                     "month",
+                                                                     "name",
+                                                                     "no",
+                                                                     "not",
+                                                                     "null",
+                                                                     "of",
+                                                                     "on",
+                                                                     "or",
+                                                                     "replace",
+                                                                     "second",
+                                                                     "session_user",
+                                                                     "text",
+                                                                     "then",
+                                                                     "to",
+                                                                     "true",
+                                                                     "type",
+                                                                     "update",
+                                                                     "user",
+                                                                     "value",
+                                                                     "when",
+                                                                     "with",
+                                                                     "year",
+                                                                     "zone"});
+  const int keyword = ScanKeywordLookup(name, &ScanKeywords);
+  return keyword < 0 || ScanKeywordCategories[keyword] == COL_NAME_KEYWORD ||
+         ScanKeywordCategories[keyword] == TYPE_FUNC_NAME_KEYWORD ||
+         std::ranges::find(kKeywords, name) != kKeywords.end();
 }
 
-// Strings and comments count too, which errs on the safe side.
+using Phrases = std::initializer_list<std::string_view>;
+
+bool ComesAfter(const char* text, const Word& word, Phrases phrases) {
+  return std::ranges::any_of(phrases, [&](std::string_view phrase) {
+    return word.place - text >= std::ssize(phrase) &&
+           pg_strncasecmp(word.place - phrase.size(), phrase.data(), phrase.size()) == 0;
+  });
+}
+
+bool ComesBefore(const Word& word, Phrases phrases) {
+  const char* rest = word.place + strlen(word.name);
+  rest += strspn(rest, " \t");  // a line's end could be that of a comment
+  return std::ranges::any_of(phrases, [rest](std::string_view phrase) {
+    return pg_strncasecmp(rest, phrase.data(), phrase.size()) == 0;
+  });
+}
+
+bool WordOnlyComputes(const char* text, const Word& word) {
+  const std::string_view name = word.name;
+  // An assignment to the whole row, or another result, could replace any column.
+  if (name == "new" || name == "old") {
+    return ComesBefore(word, {".", ";", ")", "is ", "then"});
+  }
+  if (ComesAfter(text, word, {"new.", "old."})) {
+    return true;
+  }
+  if (name == "return") {
+    return ComesBefore(word, {"new;", "old;", "null;"});
+  }
+  if (name == "raise") {
+    return ComesBefore(word, {"exception", "'"});
+  }
+  return name == "from" ? ComesAfter(text, word, {" is distinct ", " is not distinct "})
+                        : IsWordOfExpression(word.name);
+}
+
 bool TextOnlyComputes(const char* text, const List* column_names) {
-  const auto in_word = [](char c) { return IS_HIGHBIT_SET(c) != 0 || isalnum(c) != 0 || c == '_'; };
-  const char* before = "";
-  for (const char* at = text; *at != '\0';) {
-    const char* begin = at++;
-    if (*begin == '"' || in_word(*begin)) {
-      while (in_word(*at) || *at == '$') {
-        ++at;
-      }
-      const auto size = static_cast<int>(at - begin);
-      char* word = *begin == '"' ? pnstrdup(begin + 1, static_cast<Size>(size - 1))
-                                 : downcase_truncate_identifier(begin, size, false);
-      if ((*begin == '"' && (*at++ != '"' || size > NAMEDATALEN)) ||
-          DoesMoreThanCompute(before, word, at) || list_member(column_names, makeString(word)) ||
-          NamesObservingFunction(word)) {
-        return false;
-      }
-      before = word;
+  for (const Word* word : Each<Word>(WordsOf(text))) {
+    if (word->name == nullptr || !WordOnlyComputes(text, *word) ||
+        list_member(column_names, makeString(word->name)) ||
+        !NamedFunctionsOnlyCompute(word->name)) {
+      return false;
     }
   }
   return true;
@@ -109,9 +187,7 @@ bool OnlyComputes(const Trigger& trigger, const List* column_names) {
   }
   HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(trigger.tgfoid));
   const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
-  bool is_null = false;
-  const char* source =
-      TextDatumGetCString(SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null));
+  const char* source = FunctionText(row, Anum_pg_proc_prosrc);
   ReleaseSysCache(row);
   return strcmp(get_language_name(language, false), "plpgsql") == 0 &&
          TextOnlyComputes(source, column_names) && !ImplicitCallsMayQuery();

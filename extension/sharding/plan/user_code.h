@@ -11,7 +11,7 @@ bool MaySeeWrites(void* tree);
 bool DrawsValues(void* tree);
 
 // Whether a row trigger only computes from its row, and names none of these columns. A function in
-// PL/pgSQL is judged by the words of its text.
+// PL/pgSQL qualifies if each word of its text is known to be harmless.
 bool OnlyComputes(const Trigger& trigger, const List* column_names);
 
 }  // namespace pgquorum::sharding

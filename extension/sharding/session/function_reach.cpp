@@ -1,6 +1,7 @@
 #include "extension/sharding/session/function_reach.h"
 
 #include "extension/sharding/catalog.h"
+#include "extension/sharding/session/function_words.h"
 #include "extension/sharding/stable_functions.h"
 
 extern "C" {
@@ -15,7 +16,6 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "commands/proclang.h"
 #include "commands/extension.h"
-#include "parser/scansup.h"
 #include "utils/catcache.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
@@ -41,18 +41,10 @@ bool IsUsersObject(Oid object, Oid schema) {
   return name != nullptr && strcmp(name, "pgquorum_internal") != 0 && strcmp(name, "system") != 0;
 }
 
-bool IsNamePart(char letter) {
-  return IS_HIGHBIT_SET(letter) != 0 || isalnum(letter) != 0 || letter == '_';
-}
-
-// `at` follows a double quote.
-char* QuotedName(const char* at) {
-  StringInfo name = makeStringInfo();
-  for (; *at != '\0' && name->len < 2 * NAMEDATALEN && (*at != '"' || *++at == '"'); ++at) {
-    appendStringInfoChar(name, *at);
-  }
-  truncate_identifier(name->data, name->len, false);
-  return name->data;
+bool IsUsersFunction(const FormData_pg_proc& function) {
+  return IsUsersObject(function.oid, function.pronamespace) &&
+         getExtensionOfObject(ProcedureRelationId, function.oid) !=
+             get_extension_oid("pgquorum", false);
 }
 
 // Whether the object calls its function where a text does not name that.
@@ -112,8 +104,7 @@ class ReachSearch {
     if (IsQueryingBuiltin(function->oid)) {
       return AddUnknown();
     }
-    if (!IsUsersObject(function->oid, function->pronamespace) ||
-        list_member_oid(visited_, function->oid)) {
+    if (list_member_oid(visited_, function->oid) || !IsUsersFunction(*function)) {
       return;
     }
     check_stack_depth();
@@ -143,23 +134,14 @@ class ReachSearch {
     ForEachImplicitCall([this](Oid function) { AddFunctionById(function); });
   }
 
-  // It takes every reading of the text, so that it need not know where strings and comments end:
-  // each double quote may open a name, and each dollar sign may end one or belong to it.
   void AddText(const char* text) {
     has_text_ = true;
     bool has_query = false;
-    for (const char* at = text; *at != '\0' && !IsComplete(); ++at) {
-      if (pg_strncasecmp(at, "u&\"", 3) == 0) {
-        AddUnknown();
-      } else if (*at == '"') {
-        AddName(QuotedName(at + 1), has_query);
-      } else if (IsNamePart(*at) && (at == text || !IsNamePart(at[-1]))) {
-        for (int length = 1; IsNamePart(at[length - 1]) || at[length - 1] == '$'; ++length) {
-          if (!IsNamePart(at[length])) {
-            AddName(downcase_truncate_identifier(at, length, false), has_query);
-          }
-        }
+    for (const Word* word : Each<Word>(WordsOf(text))) {
+      if (word->name == nullptr || IsComplete()) {
+        return AddUnknown();
       }
+      AddName(word->name, has_query);
     }
   }
 
@@ -206,10 +188,8 @@ bool ImplicitCallsMayQuery() {
   ForEachImplicitCall([&may](Oid id) {
     if (HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(id))) {
       const auto* function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-      may = may ||
-            ((function->provolatile == PROVOLATILE_VOLATILE || MayQueryAsStable(row)) &&
-             IsUsersObject(id, function->pronamespace) &&
-             getExtensionOfObject(ProcedureRelationId, id) != get_extension_oid("pgquorum", false));
+      may = may || ((function->provolatile == PROVOLATILE_VOLATILE || MayQueryAsStable(row)) &&
+                    IsUsersFunction(*function));
       ReleaseSysCache(row);
     }
   });
