@@ -60,6 +60,8 @@ struct ModuleHooks {
   bool (*may_read_groups)(Oid function);
   // At READ COMMITTED, if nothing has read with the active snapshot.
   void (*before_stable_function)(Oid);
+  // At READ COMMITTED, in memory that lasts as long as the action.
+  void (*before_rule_action)();
   void (*after_start)(QueryDesc*);
   void (*before_full_run)(QueryDesc*);
   void (*after_run)();

@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/member/standby_sequences.h"
 #include "extension/sharding/preload/catalog_changes.h"
 #include "extension/sharding/preload/decoding.h"
+#include "extension/sharding/preload/rule_actions.h"
 #include "extension/sharding/preload/snapshots.h"
 #include "extension/sharding/preload/standby_scope.h"
 #include "extension/sharding/preload/undistributed.h"
@@ -165,7 +166,7 @@ void RunDistributed(RunUtility next, UtilityCall call) {
     return;
   }
   const bool distributed = !IsA(node, TransactionStmt) && BeforeDistributedDdl(call);
-  next(call);
+  IsA(node, ExplainStmt) ? RunExplain(next, call) : next(call);
   if (distributed) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {

@@ -14,6 +14,8 @@ extern "C" {
 
 #include "extension/hooks/builtin_table.h"
 #include "extension/sharding/preload/handlers.h"
+#include "extension/sharding/preload/rule_actions.h"
+#include "extension/sharding/preload/trigger_calls.h"
 #include "extension/sharding/stable_functions.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/sharding_snapshot.h"
@@ -121,19 +123,20 @@ void StartCoveringEarlyReads(StartQuery next, QueryDesc* query, int flags) {
   // The list has the users' functions that a plan calls.
   if (query->plannedstmt->invalItems == NIL ||
       (outer != nullptr && outer->snapshot == query->snapshot)) {
-    return next(query, flags);
+    return StartCoveringRules(next, query, flags);
   }
   g_starting_query = query;
-  pg::Finally([&] { next(query, flags); }, [outer] { g_starting_query = outer; });
+  pg::Finally([&] { StartCoveringRules(next, query, flags); },
+              [outer] { g_starting_query = outer; });
 }
 
 void CoverStableTriggers(EState* executor) {
   MemoryContext caller = MemoryContextSwitchTo(executor->es_query_cxt);
   const List* targets = executor->es_opened_result_relations;
-  for (int i = 0; i < list_length(targets); ++i) {
-    const TriggerDesc* triggers = static_cast<ResultRelInfo*>(list_nth(targets, i))->ri_TrigDesc;
-    for (int k = 0; triggers != nullptr && k < triggers->numtriggers; ++k) {
-      CoverFunction(triggers->triggers[k].tgfoid);
+  for (int i = 0; i < list_length(targets) && MayShareActiveSnapshot(); ++i) {
+    const List* functions = TriggerCalls(*static_cast<ResultRelInfo*>(list_nth(targets, i)));
+    for (int k = 0; k < list_length(functions); ++k) {
+      CoverFunction(list_nth_oid(functions, k));
     }
   }
   MemoryContextSwitchTo(caller);

@@ -9,6 +9,7 @@ extern "C" {
 }
 
 #include "extension/member/access_mode.h"
+#include "extension/sharding/preload/rule_actions.h"
 #include "extension/sharding/preload/snapshots.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/sharding_standby.h"
@@ -69,14 +70,15 @@ void StartInScope(hooks::StartQuery next, QueryDesc* query, int flags) {
   g_scope.ordinary = g_scope.ordinary || Uses(plan, Storage::kOrdinary);
   RefuseMixedStorage();
   if (!hooks::UserMayWrite() || !WritesOnlyAtGroups(plan)) {
-    return next(query, flags);  // PostgreSQL refuses a write
+    return hooks::StartCoveringRules(next, query, flags);  // PostgreSQL refuses a write
   }
   RefuseLocalConflictHandling(plan->planTree);
   for (int i = 0; i < list_length(plan->subplans); ++i) {
     RefuseLocalConflictHandling(list_nth(plan->subplans, i));
   }
   const bool before = std::exchange(XactReadOnly, false);
-  pg::Finally([&] { next(query, flags); }, [&] { XactReadOnly = before; });
+  pg::Finally([&] { hooks::StartCoveringRules(next, query, flags); },
+              [&] { XactReadOnly = before; });
 }
 
 }  // namespace

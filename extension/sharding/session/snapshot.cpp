@@ -22,6 +22,15 @@ List* g_read_chunks = NIL;
 // only at its call, when another may have read ordinary tables already.
 bool g_functions_read_groups = false;
 
+// Nothing tells which action of a rule is the last. So their snapshot stays until the action of
+// another statement ends, or the transaction.
+struct KeptSnapshot {
+  int number = kNewSnapshot;
+  GroupSet groups;
+};
+
+KeptSnapshot g_between_actions;
+
 // So that the group's next snapshot has every commit that is visible anywhere now.
 void AwaitCommitsAt(int group) {
   const bool waits = ReadsAtomically();
@@ -126,6 +135,23 @@ void GroupSnapshot::BeforeStableFunction(Oid function) {
   }
 }
 
+void GroupSnapshot::BeforeRuleAction() {
+  const SnapshotData* own = GetActiveSnapshot();
+  if (!HasTables()) {
+    return;
+  }
+  if (IsUnread(own)) {
+    ShareActive();
+  } else if (NoteOf(own) == static_cast<uint64>(g_between_actions.number)) {
+    GroupSnapshot* resumed = WithNumber(g_between_actions.number);
+    resumed->shared_ = true;
+    resumed->needed_ = std::exchange(g_between_actions, {}).groups;
+  }
+  if (GroupSnapshot* shared = FindShared(NoteOf(own))) {
+    shared->outlives_ = true;
+  }
+}
+
 void GroupSnapshot::AtFirstSnapshot(Snapshot copy, EState* executor) {
   const GroupSnapshot* snapshot = executor == nullptr ? nullptr : Of(executor, false);
   BeginTransactionSnapshot(copy, snapshot == nullptr ? GroupSet() : snapshot->needed_);
@@ -150,6 +176,7 @@ Datum GroupSnapshot::Export(PGFunction export_here, FunctionCallInfo call) {
 void GroupSnapshot::EndTransaction() {
   g_read_chunks = NIL;
   g_functions_read_groups = false;
+  g_between_actions = {};
   RemoveExports();
   ResetTransactionSnapshot();
 }
@@ -180,11 +207,19 @@ void GroupSnapshot::Forget(void* argument) {
     place = &(*place)->next_;
   }
   *place = snapshot->next_;
-  if (snapshot->shared_ && FindShared(static_cast<uint64>(snapshot->number_)) != nullptr) {
-    return;
+  KeptSnapshot ended = {snapshot->number_, snapshot->needed_};
+  if (snapshot->outlives_) {
+    std::swap(ended, g_between_actions);
   }
-  for (const int group : snapshot->number_ > 0 ? snapshot->needed_ & Participants() : GroupSet()) {
-    At(group).Release(snapshot->number_);
+  ReleaseUnlessShared(ended.number, ended.groups);
+}
+
+void GroupSnapshot::ReleaseUnlessShared(int number, GroupSet groups) {
+  if (number > 0 && number != g_between_actions.number &&
+      FindShared(static_cast<uint64>(number)) == nullptr) {
+    for (const int group : Participants() & groups) {
+      At(group).Release(number);
+    }
   }
 }
 

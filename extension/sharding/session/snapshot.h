@@ -27,6 +27,7 @@ class GroupSnapshot {
   // For ModuleHooks.
   static void AtFirstSnapshot(Snapshot copy, EState* executor);
   static void BeforeStableFunction(Oid function);
+  static void BeforeRuleAction();
   static Datum Export(PGFunction export_here, FunctionCallInfo call);
   static void EndTransaction();
 
@@ -36,6 +37,7 @@ class GroupSnapshot {
   static void ShareActive();
   static GroupSnapshot* FindShared(uint64 note);
   void Borrow(GroupSnapshot& shared);
+  static void ReleaseUnlessShared(int number, GroupSet groups);
   static void Forget(void* argument);
 
   const EState* executor_ = nullptr;
@@ -44,7 +46,8 @@ class GroupSnapshot {
   GroupSet needed_;
   int scans_ = 0;
   int number_ = kNewSnapshot;
-  bool shared_ = false;  // the last one with its number releases it
+  bool shared_ = false;    // the last one with its number releases it
+  bool outlives_ = false;  // its memory, for the next action of a rule
 };
 
 // A standby's snapshots wait for the prepared branches on the chunks that its transaction reads.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""At READ COMMITTED, a STABLE function reads with its statement's snapshot, however it comes to a distributed table."""
+"""At READ COMMITTED, STABLE functions and rules read with their statement's snapshot, however they come to a distributed table."""
 import io
 
 from pgquorum_tap import main
@@ -91,10 +91,44 @@ def triggers_share_the_snapshot(test, cluster):
     assert cluster.reader("TABLE stamps") == [(0,)] * 3
 
 
+def late_triggers_share_the_snapshot(test, cluster):
+    define(cluster, "subtract() RETURNS trigger STABLE", "NEW.n := NEW.n - there(0); RETURN NEW")
+    define(cluster, "clear() RETURNS trigger", "NEW.n := 0; RETURN NEW")
+    cluster.reader("""CREATE TABLE root (n int) PARTITION BY LIST (n);
+                      CREATE TABLE branch PARTITION OF root DEFAULT PARTITION BY LIST (n);
+                      CREATE TABLE leaf PARTITION OF branch DEFAULT; INSERT INTO root VALUES (0)""")
+    for action in ("EXECUTE FUNCTION subtract()", "WHEN (NEW.n = there(0)) EXECUTE FUNCTION clear()"):
+        cluster.writer(f"CREATE OR REPLACE TRIGGER t BEFORE INSERT ON leaf FOR EACH ROW {action}")
+        for table in ("root", "branch", "leaf"):
+            insert = f"INSERT INTO {table} SELECT n + pause() FROM counter RETURNING n"
+            assert across_a_commit(cluster, insert) == [(0,)], (action, table)
+
+
+def the_actions_of_rules_share_the_snapshot(test, cluster):
+    look = "INSERT INTO seen SELECT n + pause() FROM {}".format
+    cluster.reader(f"""
+        CREATE TABLE seen (n int); CREATE TABLE ruled AS SELECT 1 n; CREATE VIEW shown AS TABLE ruled; CREATE TABLE nested (n int);
+        CREATE RULE r AS ON INSERT TO nested DO ALSO SELECT n FROM counter;
+        CREATE FUNCTION nest() RETURNS void LANGUAGE sql AS 'INSERT INTO nested VALUES (1)';
+        CREATE RULE i AS ON INSERT TO ruled DO ALSO ({look('counter')}; SELECT nest(); {look('ordinary')}; {look('there(0) n')});
+        CREATE RULE d AS ON DELETE TO shown DO INSTEAD ({look('ordinary')}; {look('counter')})""")
+    for change in ("INSERT INTO ruled VALUES (pause())", "INSERT INTO shown VALUES (1)", "DELETE FROM shown"):
+        cluster.reader(f"""DEALLOCATE ALL; PREPARE change AS {change};
+                           CREATE OR REPLACE FUNCTION change() RETURNS int LANGUAGE sql AS '{change}; SELECT 1'""")
+        for statement in (change, "EXECUTE change", "SELECT change()", f"DO 'BEGIN {change}; END'", f"EXPLAIN ANALYZE {change}"):
+            before = cluster.reader("DELETE FROM seen; SELECT n FROM counter")
+            across_a_commit(cluster, statement)
+            assert cluster.reader("SELECT DISTINCT n FROM seen") == before, statement
+    across_a_commit(cluster, "DELETE FROM seen; SELECT change() FROM generate_series(1, 2)")
+    assert len(cluster.reader("SELECT DISTINCT n FROM seen")) == 2
+
+
 def ordinary_tables_need_no_group(test, cluster):
+    cluster.reader("CREATE FUNCTION value() RETURNS int STABLE RETURN there(0)")  # the texts of crdt's operators have this name
     pins = "(SELECT count(*) FROM pg_locks WHERE classid = 'pg_am'::regclass AND pid = pg_backend_pid())"
     assert [cluster.reader(f"SELECT {call}, {pins} > 0")[0][1] for call in ("there(0)", "here()")] == [True, False]
 
 
 main(no_spelling_hides_a_table, functions_without_a_text_may_read_anything, calls_without_a_name_count,
-     early_and_late_calls_share_the_snapshot, triggers_share_the_snapshot, ordinary_tables_need_no_group, shared=with_counters)
+     early_and_late_calls_share_the_snapshot, triggers_share_the_snapshot, late_triggers_share_the_snapshot,
+     the_actions_of_rules_share_the_snapshot, ordinary_tables_need_no_group, shared=with_counters)

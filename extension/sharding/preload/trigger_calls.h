@@ -1,0 +1,12 @@
+// The executor prepares triggers only when a row needs them, which is too late for a snapshot.
+#pragma once
+
+#include "extension/hooks/events.h"
+
+namespace pgquorum::hooks {
+
+// The functions that the triggers of a table or of its partitions call, in WHEN too.
+// Complete only at a coordinator.
+List* TriggerCalls(const ResultRelInfo& target);
+
+}  // namespace pgquorum::hooks
