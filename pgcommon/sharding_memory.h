@@ -23,8 +23,9 @@ struct GroupSlot {
   // Sessions use the group only while settled > doubts, which is false after a start.
   std::atomic<uint64_t> doubts;
   std::atomic<uint64_t> settled;
-  std::atomic<uint64_t> timeline;   // of the primary that the resolver reached last
-  std::atomic<int64_t> written_us;  // the last commit that the watermark lacks; 0: none
+  std::atomic<uint64_t> timeline;    // of the primary that the resolver reached last
+  std::atomic<int64_t> written_us;   // the last commit that the watermark lacks; 0: none
+  std::atomic<bool> has_base_level;  // release 0.2.0, as of the latest connection
   // Where the group's WAL has its latest commit (extension/sharding/commit_position.h).
   std::atomic<uint64_t> commit_timeline;
   std::atomic<uint64_t> commit_lsn;

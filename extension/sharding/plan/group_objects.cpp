@@ -1,26 +1,18 @@
 #include "extension/sharding/plan/group_objects.h"
 
 #include "extension/sharding/catalog.h"
-#include "extension/sharding/session/participant.h"
 
 extern "C" {
 #include "access/genam.h"
+#include "access/htup_details.h"
 #include "catalog/dependency.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_ts_config_map.h"
-#include "utils/catcache.h"
 #include "utils/inval.h"
 #include "utils/jsonb.h"
-#include "utils/plancache.h"
-#include "utils/syscache.h"
 }
 
 namespace pgquorum::sharding {
 namespace {
-
-constexpr int kMappedTokenTypes = 19;
-constexpr char kConfigurationCast[] = "regconfig";
 
 struct Defined {
   List* indexes = NIL;
@@ -97,25 +89,6 @@ const Defined& CurrentDefinitions() {
   return g_defined;
 }
 
-// Releases the row, which may be null.
-TransactionId WriterOfCached(HeapTuple row) {
-  if (row == nullptr) {
-    return InvalidTransactionId;
-  }
-  const TransactionId writer = HeapTupleHeaderGetRawXmin(row->t_data);
-  ReleaseSysCache(row);
-  return writer;
-}
-
-void RaiseAltered(const char* configuration) {
-  ereport(
-      ERROR,
-      (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-       errmsg("text search configuration \"%s\" was altered at a shard group", configuration),
-       errhint(
-           "Use a copy of it, or alter it at the coordinator too. The search then runs there.")));
-}
-
 }  // namespace
 
 bool GroupsHaveIndex(Oid index) {
@@ -139,64 +112,6 @@ bool GroupsHaveObject(Oid catalog, Oid object) {
       });
   return signature != nullptr &&
          list_member(CurrentDefinitions().extensions, makeString(signature));
-}
-
-bool GroupsHaveConfiguration(Oid configuration) {
-  // Plans depend on the answer.
-  if (static bool watched = false; !std::exchange(watched, true)) {
-    for (const int cache : {TSCONFIGOID, TSCONFIGMAP, TSDICTOID}) {
-      CacheRegisterSyscacheCallback(
-          cache, [](Datum, int, uint32) { ResetPlanCache(); }, 0);
-    }
-  }
-  // initdb makes this type after the configurations. Freezing leaves a row's raw xmin as it is.
-  const TransactionId initdb = WriterOfCached(
-      SearchSysCache2(TYPENAMENSP, CStringGetDatum("_sql_identifier"),
-                      ObjectIdGetDatum(get_namespace_oid("information_schema", true))));
-  const auto is_original = [initdb](SysCacheIdentifier cache, Datum object) {
-    return DatumGetObjectId(object) < FirstNormalObjectId &&
-           WriterOfCached(SearchSysCache1(cache, object)) < initdb;
-  };
-  CatCList* mappings = SearchSysCacheList1(TSCONFIGMAP, ObjectIdGetDatum(configuration));
-  bool original = mappings->n_members == kMappedTokenTypes &&
-                  is_original(TSCONFIGOID, ObjectIdGetDatum(configuration));
-  for (int i = 0; original && i < mappings->n_members; ++i) {
-    HeapTuple mapping = &mappings->members[i]->tuple;
-    const Oid dictionary = reinterpret_cast<Form_pg_ts_config_map>(GETSTRUCT(mapping))->mapdict;
-    original = HeapTupleHeaderGetRawXmin(mapping->t_data) < initdb &&
-               is_original(TSDICTOID, ObjectIdGetDatum(dictionary));
-  }
-  ReleaseSysCacheList(mappings);
-  return original;
-}
-
-void RequireOriginalConfigurations(const char* sql, List* queries) {
-  AnyInTree(strstr(sql, kConfigurationCast) != nullptr ? queries : NIL, 0, [](Node* node, int) {
-    if (const auto* value = reinterpret_cast<Const*>(node);
-        IsA(node, Const) && value->consttype == REGCONFIGOID && !value->constisnull &&
-        !GroupsHaveConfiguration(DatumGetObjectId(value->constvalue))) {
-      RaiseAltered(DatumGetCString(DirectFunctionCall1(regconfigout, value->constvalue)));
-    }
-    return false;
-  });
-}
-
-void CheckConfigurationsOfOldGroups(const char* sql, GroupSet groups) {
-  for (const int group : strstr(sql, kConfigurationCast) != nullptr ? groups : GroupSet()) {
-    if (At(group).Supports(GroupLevel::kOperations)) {
-      continue;
-    }
-    const char* query = psprintf(
-        "SELECT cfgname FROM pg_ts_config c LEFT JOIN pg_ts_config_map m ON mapcfg = c.oid "
-        "LEFT JOIN pg_ts_dict d ON d.oid = mapdict, pg_type t "
-        "WHERE typname = '_sql_identifier' AND cfgnamespace = 'pg_catalog'::regnamespace "
-        "AND strpos(%s, cfgname) > 0 GROUP BY 1, t.oid HAVING count(*) <> %d OR bool_or("
-        "t.xmin::text::int8 <= ANY (ARRAY[c.xmin, m.xmin, d.xmin]::text[]::int8[]))",
-        quote_literal_cstr(sql), kMappedTokenTypes);
-    if (const char* altered = RunSql(group, query, Access::kRead)) {
-      RaiseAltered(altered);
-    }
-  }
 }
 
 }  // namespace pgquorum::sharding

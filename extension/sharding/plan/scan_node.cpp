@@ -1,10 +1,10 @@
 #include "extension/sharding/plan/scan_node.h"
 
-#include "extension/sharding/plan/group_objects.h"
 #include "extension/sharding/plan/lock_node.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/scan_plan.h"
+#include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/standby_cursor.h"
@@ -16,6 +16,7 @@
 extern "C" {
 #include "commands/explain.h"
 #include "optimizer/clauses.h"
+#include "storage/sinval.h"
 #include "tcop/pquery.h"
 #include "utils/array.h"
 #include "utils/datum.h"
@@ -33,10 +34,8 @@ class DistributedScan {
 
   void Begin(EState* executor, int flags) {
     PlanState* self = &state_.ss.ps;
-    if (plan_.parents != NIL) {
-      plan_.sql =
-          psprintf("%s%s", PartitionUnions(plan_.parents, executor->es_param_list_info), plan_.sql);
-    }
+    fragment_sql_ = plan_.sql;
+    ChoosePartitions();
     codec_ = RowCodec(slot()->tts_tupleDescriptor, plan_.columns);
     parameters_ = ExecInitExprList(plan_.parameters, self);
     route_ = plan_.route == NIL ? nullptr : ExecInitExpr(AsExpr(linitial(plan_.route)), self);
@@ -59,6 +58,20 @@ class DistributedScan {
                                                       : Placement::OfChunks(RoutedChunks());
       snapshot_->Need(placement_.groups);
     }
+  }
+
+  // False if no catalog has changed since its last choice began.
+  bool ChoosePartitions() {
+    if (plan_.parents == NIL || chosen_at_ == SharedInvalidMessageCounter) {
+      return false;
+    }
+    const EState* executor = state_.ss.ps.state;
+    chosen_at_ = SharedInvalidMessageCounter;
+    InContext(executor->es_query_cxt, [&] {
+      plan_.sql = psprintf("%s%s", PartitionUnions(plan_.parents, executor->es_param_list_info),
+                           fragment_sql_);
+    });
+    return true;
   }
 
   TupleTableSlot* Next() {
@@ -278,6 +291,8 @@ class DistributedScan {
 
   CustomScanState state_ = {};
   ScanPlan plan_;
+  const char* fragment_sql_ = nullptr;  // without the unions of partitions
+  std::optional<uint64> chosen_at_;
   RowCodec codec_;
   List* parameters_ = NIL;
   List* inputs_ = NIL;
@@ -341,6 +356,12 @@ bool AnnounceDraining(PlanState* node, void* context) {
   EnableLookupBatches(node);
   EnableUpsertBatches(node);
   return planstate_tree_walker(node, compat::Walker(AnnounceDraining), context);
+}
+
+// While a scan waits for a partition's lock, ATTACH can take rows from that partition to a new one.
+bool ChoosePartitionsAgain(PlanState* node, void* context) {
+  return (IsDistributedScan(node) && DistributedScan::Of(node).ChoosePartitions()) ||
+         planstate_tree_walker(node, compat::Walker(ChoosePartitionsAgain), context);
 }
 
 // A queued write can still fail, which it must do before any AFTER trigger runs. No hook lies
@@ -450,6 +471,9 @@ void AfterExecutorStart(QueryDesc* query) {
     StartChange(change);
   }
   if (GroupSnapshot* snapshot = GroupSnapshot::Of(query->estate, false)) {
+    while (ChoosePartitionsAgain(query->planstate, nullptr)) {
+      CHECK_FOR_INTERRUPTS();
+    }
     InContext(query->estate->es_query_cxt,
               [&] { snapshot->Take(BeginsWithOnlyRead(query->planstate)); });
   }

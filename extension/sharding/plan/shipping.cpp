@@ -3,7 +3,7 @@
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
 #include "extension/sharding/plan/extension_calls.h"
-#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/using_joins.h"
 

@@ -135,6 +135,7 @@ bool Link::OpenGroup(int group, StringInfo failures, const Coordinator& self, Gr
     Disconnect();
     return false;
   }
+  SlotOfGroup(group).has_base_level = level() == GroupLevel::kBase;
   fingerprint_ = address.Fingerprint();
   timeline_ = PQntuples(result()) == 1 ? strtou64(PQgetvalue(result(), 0, 0), nullptr, 10) : 0;
   return true;

@@ -1,6 +1,6 @@
 #include "extension/sharding/shard/cursor.h"
 
-#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/load.h"
 #include "extension/sharding/shard/ownership.h"

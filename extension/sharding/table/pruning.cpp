@@ -76,6 +76,7 @@ Oid PartitionRootOf(Oid table) {
 
 List* PrunedPartitions(Relation parent, List* conditions, LOCKMODE lock) {
   check_stack_depth();
+  // PostgreSQL keeps a replaced descriptor for as long as its table is open.
   const PartitionDescData* parts = RelationGetPartitionDesc(parent, true);
   const Bitmapset* matching =
       MatchingPartitions(RelationGetPartitionKey(parent), parts, conditions);

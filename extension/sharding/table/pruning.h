@@ -13,7 +13,7 @@ std::optional<Table> DistributionOf(const RangeTblEntry* entry);
 Oid PartitionRootOf(Oid table);
 
 // Locks and returns the leaves that can have rows which meet the conditions. These are simplified,
-// and name the parent as range table entry 1.
+// and name the parent as range table entry 1. One that is attached during a wait is missing.
 List* PrunedPartitions(Relation parent, List* conditions, LOCKMODE lock);
 
 }  // namespace pgquorum::sharding

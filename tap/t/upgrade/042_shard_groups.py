@@ -46,12 +46,10 @@ def rare_documents_are_refused(cluster):
     assert cluster.sql("TABLE documents") == []
 
 
-def an_altered_dictionary_is_noticed(cluster):
+def text_search_stays_at_the_coordinator(cluster):
     for group in cluster.groups.values():
-        group.sql("ALTER TEXT SEARCH DICTIONARY dutch_stem (language = english)")
-    search = "SELECT id FROM documents WHERE to_tsvector(%s, id::text) @@ words"
-    assert cluster.sql(search, ("english",)) == []
-    refused(cluster, "55000", search, ("dutch",))
+        group.sql("ALTER TEXT SEARCH DICTIONARY dutch_stem (stopwords = english)")
+    assert cluster.sql("SELECT id FROM rates WHERE to_tsvector('dutch', 'the ' || id) @@ 'the & 1'") == [(1,)]
 
 
 def batches_and_locks_hold(cluster):
@@ -88,7 +86,7 @@ def upgrade_in_order(test, *names):
             batches_and_locks_hold(cluster)
             if server is cluster and server is servers[0]:
                 rare_documents_are_refused(cluster)
-                an_altered_dictionary_is_noticed(cluster)
+                text_search_stays_at_the_coordinator(cluster)
         for name, server in zip(names, servers):
             with chunk_on_the_move(bank):
                 server.update_extension()
