@@ -24,6 +24,8 @@ enum class Bug : uint8_t {
   kBarrierIgnored,      // commits pass a closed barrier
   kBarrierNotDrained,   // an admitted commit becomes visible after the snapshot
   kBarrierStaysClosed,  // a lost reader holds commits back for ever
+  // These lie in the simulator's model of the server.
+  kBranchOvertaken,     // a standby's commit is visible before one that its session has seen
   kBranchesNotAwaited,  // a read at one group misses a commit that is visible at another
   kOwnerNotChecked,     // a group serves a chunk that is elsewhere
   kArrivalNotChecked,   // a snapshot is older than its chunk

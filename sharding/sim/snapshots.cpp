@@ -66,7 +66,11 @@ struct Servers {
 // Perhaps a standby's: the coordinator's primary does not hear of it.
 void CommitAtOneGroup(Servers& world) {
   const int group = world.AnyGroup();
-  CommitBarrier& barrier = world.At(group).barrier;
+  Server& server = world.At(group);
+  const int seen = world.At(world.AnyGroup()).view.two_phase;
+  const int branch = PGQUORUM_SHARDING_BUG(kBranchOvertaken) ? 0 : server.prepared;
+  world.Await([&] { return server.view.two_phase >= branch; });
+  CommitBarrier& barrier = server.barrier;
   const CommitBarrier::Closure closure = barrier.Enter(world.Now());
   world.Expect(barrier.TimeLeft(closure, world.Now()) <= kMaxSnapshotHoldMs,
                "a commit is held for too long");
@@ -74,6 +78,7 @@ void CommitAtOneGroup(Servers& world) {
     world.Await([&] { return barrier.TimeLeft(closure, world.Now()) == 0; });
     world.Delay();
     world.Commit(group);
+    world.Expect(server.view.two_phase >= seen, "a commit is visible before its cause");
   }
   world.Delay();
   barrier.Leave(closure);
