@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""At READ COMMITTED, STABLE functions and rules read with their statement's snapshot, however they come to a distributed table."""
+"""At READ COMMITTED, STABLE functions and rules read with their statement's snapshot, however they reach a distributed table."""
 import io
 
 from pgquorum_tap import main
@@ -107,8 +107,8 @@ def late_triggers_share_the_snapshot(test, cluster):
 def the_actions_of_rules_share_the_snapshot(test, cluster):
     look = "INSERT INTO seen SELECT n + pause() FROM {}".format
     cluster.reader(f"""
-        CREATE TABLE seen (n int); CREATE TABLE ruled AS SELECT 1 n; CREATE VIEW shown AS TABLE ruled; CREATE TABLE nested (n int);
-        CREATE RULE r AS ON INSERT TO nested DO ALSO SELECT n FROM counter;
+        CREATE TABLE seen (n int); CREATE TABLE ruled AS SELECT 1 n; CREATE VIEW shown AS TABLE ruled;
+        CREATE TABLE nested (n int); CREATE RULE r AS ON INSERT TO nested DO ALSO SELECT n FROM counter;
         CREATE FUNCTION nest() RETURNS void LANGUAGE sql AS 'INSERT INTO nested VALUES (1)';
         CREATE RULE i AS ON INSERT TO ruled DO ALSO ({look('counter')}; SELECT nest(); {look('ordinary')}; {look('there(0) n')});
         CREATE RULE d AS ON DELETE TO shown DO INSTEAD ({look('ordinary')}; {look('counter')})""")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What the coordinator decides before a statement runs: where text search runs, which partitions count, and what a trigger does."""
+"""What the coordinator decides in advance: where text search runs, which partitions count, and what a trigger does."""
 import contextlib
 import os
 import pathlib
@@ -64,7 +64,7 @@ def only_known_words_let_a_trigger_run_ahead(test, cluster):
         CREATE FUNCTION preset(n int DEFAULT total()) RETURNS int IMMUTABLE RETURN n; {stamp("NULL")};
         CREATE TRIGGER stamp BEFORE INSERT ON items FOR EACH ROW EXECUTE FUNCTION stamp()""", {"items": "tenant"}, chunks=2)
     upsert = "INSERT INTO items SELECT 1, generate_series(1, 30) ON CONFLICT DO NOTHING RETURNING *"
-    for body, ahead in (("IF TG_OP = 'INSERT' AND NEW IS DISTINCT FROM OLD THEN NEW.data := coalesce(NEW.id::text); END IF", True),
+    for body, ahead in (("IF TG_OP = 'INSERT' AND NEW IS DISTINCT FROM OLD THEN NEW.data := trim(NEW.id::text); END IF", True),
                         ("IF NEW.id < 0 THEN RAISE EXCEPTION 'must not be negative'; END IF", True),
                         ("NEW.data := count(*) -- is distinct \nFROM items", False), ("NEW.data := preset()", False),
                         ("UNLISTEN news", False), ("RAISE DEBUG 'row'", False), ("NEW /**/ := NEW", False)):
