@@ -20,25 +20,31 @@ from effort import effort  # noqa: E402
 from failover import machine  # noqa: E402
 from operations import Figure, begin, report  # noqa: E402
 from pgquorum_tap import WriteLoad  # noqa: E402
-from pgquorum_tap.cluster import Cluster, Node  # noqa: E402
-from pgquorum_tap.machine import ACCOUNT, Machine  # noqa: E402
+from pgquorum_tap.cluster import Cluster  # noqa: E402
+from pgquorum_tap.machine import Machine  # noqa: E402
 from pgquorum_tap.pair import paired  # noqa: E402
-from pgquorum_tap.patroni import await_leader, patronictl, start_patroni  # noqa: E402
+from pgquorum_tap.patroni import as_cluster, await_leader, patronictl, start_patroni  # noqa: E402
 from pgquorum_tap.tap import Test  # noqa: E402
 
 TARGETS = ("standby", "sandbox", "standby")[:effort(3, 1)]
 
 
-def outage_s(both: Cluster, switch: Callable[[], object]) -> float:
-    with WriteLoad(both) as load:
+def outage_s(cluster: Cluster, switch: Callable[[], object]) -> float:
+    with WriteLoad(cluster) as load:
         load.await_acknowledged(50)
         began = time.monotonic()
         switch()
         load.await_acknowledged(50, time.monotonic())
-    assert both.value(f"SELECT count(*) FROM {load.table}") >= len(load.acknowledged()), "commits were lost"
+    stored = set(cluster.sql(f"SELECT client, number FROM {load.table}"))
+    assert all((a.client, a.number) in stored for a in load.attempts() if a.outcome == "acknowledged"), "commits were lost"
     seconds = float(load.outage(began).milliseconds) / 1000
     print(f"measured: {seconds:.2f} s", file=sys.stderr)
     return seconds
+
+
+def outage_ratio(name: str, own: list[float], other: list[float], limit: float) -> Figure:
+    note = " against ".join(f"{statistics.median(s):.2f} s ({min(s):.2f} to {max(s):.2f})" for s in (own, other))
+    return Figure(f"{name} ÷ Patroni's", statistics.median(own) / statistics.median(other), "×", limit, note)
 
 
 def own_outages() -> list[float]:
@@ -56,9 +62,7 @@ def patroni_outage() -> float:
                                                    "create_replica_methods": ["basebackup"]})
         successor = await_leader(east)
         patronictl(leader, "pause", "--wait")
-        both = Cluster()
-        both.account = ACCOUNT
-        both.nodes = {n.name: Node(n.name, "127.0.0.1", n.port, n.data, *[None] * 6) for n in west + east}
+        both = as_cluster(west + east)
 
         def switch() -> None:
             leader.pg_ctl("stop", "-m", "fast")
@@ -70,9 +74,7 @@ def main() -> int:
     options = begin(__doc__)
     described = machine()
     own, other = own_outages(), [patroni_outage() for _ in TARGETS]
-    note = " against ".join(f"{statistics.median(s):.2f} s ({min(s):.2f} to {max(s):.2f})" for s in (own, other))
-    ratio = statistics.median(own) / statistics.median(other)
-    return report(described, [Figure("switchover between clusters ÷ Patroni's", ratio, "×", 0.25, note)], options.json)
+    return report(described, [outage_ratio("switchover between clusters", own, other, 0.25)], options.json)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,12 @@ bench-failover: temp-install
 	@/usr/bin/python3 bench/failover.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) $(if $(SATURATE),--saturate $(SATURATE)) \
 	--release "$(or $(RELEASE_BUILD),$(BUILD)/release-0.2.0/build)"
 
+# A switchover and the loss of the primary's machine, beside Patroni's; four minutes.
+.PHONY: bench-patroni
+bench-patroni: temp-install
+	@scripts/install-deps long
+	@/usr/bin/python3 bench/beside_patroni.py $(BUILD) $(if $(JSON),--json)
+
 .PHONY: bench-throughput
 bench-throughput: temp-install
 	@/usr/bin/python3 bench/throughput.py $(BUILD) --rounds $(RUNS)

@@ -2,7 +2,7 @@
 import json
 import subprocess
 
-from .cluster import bindir
+from .cluster import Cluster, Node, bindir
 from .machine import ACCOUNT, AS_ACCOUNT, append, as_account
 from .ports import free_ports
 from .waiting import wait_for
@@ -50,4 +50,22 @@ def await_leader(nodes):
 
 
 def patronictl(node, *words):
-    as_account("patronictl", "-c", node.home / "patroni.yml", *words)
+    return as_account("patronictl", "-c", node.home / "patroni.yml", *words)
+
+
+def await_sync_standby(nodes):
+    """The name of the one member that Patroni would promote, once all three run on the leader's timeline."""
+    def find_standby():
+        members = json.loads(patronictl(await_leader(nodes), "list", "--format", "json").stdout)
+        if len(members) == len(nodes) and len({(member["State"], member.get("TL")) for member in members}) == 1:
+            return next((member["Member"] for member in members if member["Role"] == "Sync Standby"), None)
+        return None
+    return wait_for(find_standby, "Patroni has a synchronous standby", 180, (AssertionError,))
+
+
+def as_cluster(nodes):
+    """For clients of these Machines."""
+    cluster = Cluster()
+    cluster.account = ACCOUNT
+    cluster.nodes = {n.name: Node(n.name, "127.0.0.1", n.port, n.data, *[None] * 6) for n in nodes}
+    return cluster
