@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The tutorials of multi-master and distributed tables, pasted into a shell. Each step prints what its page shows."""
+"""The tutorials of the scale-out capabilities, pasted into a shell. Each step prints what its page shows."""
 import os
 import re
 import shutil
@@ -34,9 +34,15 @@ def multi_master(test):
     follow("multi-master/tutorial.md", home / "tour", {5441: port, 5442: port + 1})
 
 
+def cache_fusion(test):
+    port = free_ports(15)
+    with Cluster() as sandbox:
+        follow("fusion/tutorial.md", sandbox.directory, {5441 + node: port + node for node in range(3)})
+
+
 def distributed_tables(test):
     with Cluster() as sandbox:
         follow("sharding/tutorial.md", sandbox.directory, {5441: free_ports(11)})
 
 
-main(multi_master, distributed_tables)
+main(multi_master, cache_fusion, distributed_tables)
