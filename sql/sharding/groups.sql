@@ -59,11 +59,13 @@ $$;
 
 -- A NULL watermark leaves it as it is.
 CREATE FUNCTION pgquorum_internal.record_shard_contact(group_id integer, new_watermark timestamptz, new_refusal text) RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp SET lock_timeout = '10ms' AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '10ms' AS $$
+BEGIN
   INSERT INTO pgquorum_internal.shard_contact (key, watermark, refusal)
   SELECT key, coalesce(new_watermark, '-infinity'), new_refusal FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
   WHERE id = group_id AND (new_watermark IS NOT NULL OR refusal IS DISTINCT FROM new_refusal)
-  ON CONFLICT (key) DO UPDATE SET watermark = coalesce(new_watermark, shard_contact.watermark), refusal = new_refusal
+  ON CONFLICT (key) DO UPDATE SET watermark = coalesce(new_watermark, shard_contact.watermark), refusal = new_refusal;
+END
 $$;
 
 CREATE FUNCTION pgquorum_internal.bind_group(g pgquorum_internal.shard_group) RETURNS text

@@ -41,6 +41,13 @@ LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_call';
 CREATE FUNCTION pgquorum_internal.shard_timeline() RETURNS bigint
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_timeline';
 
+CREATE FUNCTION pgquorum_internal.shard_is_asynchronous() RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT required_acks = 0 FROM system.write_gate) AND (SELECT count(*) > 1 FROM system.cluster_members WHERE role IS DISTINCT FROM 'witness');
+END
+$$;
+
 CREATE FUNCTION pgquorum_internal.shard_facts() RETURNS jsonb SECURITY DEFINER
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object(
@@ -51,7 +58,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
                                 pg_database_collation_actual_version(oid))
                FROM pg_database d WHERE datname = current_database()),
     'prepares', current_setting('max_prepared_transactions') <> '0',
-    'asynchronous', count(*) > 1 AND (SELECT required_acks = 0 FROM system.write_gate),
+    'asynchronous', pgquorum_internal.shard_is_asynchronous(),
     'hosts', concat_ws(',', string_agg(host, ',' ORDER BY node_id), min(partner.hosts)),
     'ports', concat_ws(',', string_agg(port::text, ',' ORDER BY node_id), min(partner.ports)),
     'nodes', array_agg(node_id ORDER BY node_id)::text, 'primary', min(node_id) FILTER (WHERE is_self),
@@ -154,9 +161,14 @@ $$;
 
 -- Returns what the coordinator may insist on. That an asynchronous group loses commits was accepted when it was added.
 CREATE FUNCTION pgquorum_internal.shard_advance_watermark() RETURNS timestamptz SECURITY DEFINER
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  durable timestamptz;
+BEGIN
   UPDATE pgquorum_internal.shard_identity SET watermark = greatest(watermark + interval '1 us', statement_timestamp())
-  RETURNING CASE pgquorum_internal.shard_facts() -> 'asynchronous' WHEN 'true' THEN '-infinity' ELSE watermark END
+  RETURNING CASE WHEN pgquorum_internal.shard_is_asynchronous() THEN '-infinity' ELSE watermark END INTO durable;
+  RETURN durable;
+END
 $$;
 
 -- A copy of the coordinator has the key too, but another name (see shard_sessions).
@@ -308,6 +320,6 @@ GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_call, pgquorum_internal.shard_
   pgquorum_internal.shard_tables, pgquorum_internal.shard_drop_chunk, pgquorum_internal.shard_create_chunk,
   pgquorum_internal.shard_define_column, pgquorum_internal.shard_define, pgquorum_internal.shard_sizes TO pgquorum_shard;
 REVOKE ALL ON FUNCTION pgquorum_internal.shard_record_identity, pgquorum_internal.shard_is_copy, pgquorum_internal.shard_check_watermark,
-  pgquorum_internal.shard_has_commit, pgquorum_internal.shard_advance_watermark FROM PUBLIC;
+  pgquorum_internal.shard_has_commit, pgquorum_internal.shard_advance_watermark, pgquorum_internal.shard_is_asynchronous FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_check_watermark, pgquorum_internal.shard_has_commit,
   pgquorum_internal.shard_advance_watermark TO pgquorum_shard;
