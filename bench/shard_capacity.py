@@ -5,6 +5,8 @@ Rates cannot grow on one host. A "machine" is a one-node group, a member of the 
 is transactions divided by the processor seconds of the busiest machine, less those of an idle interval. Each router gets an equal
 part of a fixed number of transactions, at a fixed rate, after a run that warms the pools. One, two and four machines and a plain
 server take turns; a figure is the median of the rounds. All commits are durable, and no client uses TLS.
+
+With --independent, each machine is a one-group system of its own. That is what perfect scaling measures on this host.
 """
 import argparse
 import concurrent.futures
@@ -35,6 +37,7 @@ class Load(typing.NamedTuple):
     remote: int = 0
 
 
+System = list[Cluster]  # one, unless its machines are independent
 KEYS, SECONDS, CLIENTS = effort(100_000, 1000), effort(5, 1), 4
 GROUPS = (1, 2, 4)
 SETTINGS = {"autovacuum": "off", "jit": "off"}
@@ -64,9 +67,13 @@ def seconds_by_machine(cluster: Cluster) -> list[float]:
             + own_seconds(cluster.router_pid(node)) for node, group in zip(cluster.nodes, cluster.groups.values())]
 
 
-def offer(cluster: Cluster, load: Load, seed: int) -> None:
-    """One pgbench for each client, so that all clusters get the same transactions."""
-    urls = list(map(cluster.router_url, cluster.nodes)) if isinstance(cluster, Coordinators) else [cluster.node_url("node1")]
+def urls_of(cluster: Cluster) -> list[str]:
+    return list(map(cluster.router_url, cluster.nodes)) if isinstance(cluster, Coordinators) else [cluster.node_url("node1")]
+
+
+def offer(system: System, load: Load, seed: int) -> None:
+    """One pgbench for each client, so that all systems get the same transactions."""
+    urls = [url for cluster in system for url in urls_of(cluster)]
     with tempfile.TemporaryDirectory() as directory, concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
         words = ["-n", "-M", "prepared", "--max-tries=20", f"-Dremote={load.remote}", "-R", load.rate / CLIENTS,
                  "-t", load.rate * SECONDS // CLIENTS]
@@ -79,24 +86,26 @@ def offer(cluster: Cluster, load: Load, seed: int) -> None:
             assert "\nnumber of failed transactions: 0 " in done.stdout, done.stdout
 
 
-def one_round(clusters: list[Cluster], load: Load, seed: int) -> list[list[float]]:
-    """The milliseconds that a transaction costs each machine of each cluster. A cluster idles while the others run."""
-    times, used = [time.monotonic()], [list(map(seconds_by_machine, clusters))]
-    for cluster in clusters:
-        offer(cluster, load, seed)
+def one_round(systems: list[System], load: Load, seed: int) -> list[list[float]]:
+    """The milliseconds that a transaction costs each machine of each system. A system idles while the others run."""
+    def sample() -> list[list[float]]:
+        return [[seconds for cluster in system for seconds in seconds_by_machine(cluster)] for system in systems]
+    times, used = [time.monotonic()], [sample()]
+    for system in systems:
+        offer(system, load, seed)
         times.append(time.monotonic())
-        used.append(list(map(seconds_by_machine, clusters)))
+        used.append(sample())
 
     def demand(turn: int, machine: int) -> float:
-        idle_turn = (turn - 1) % len(clusters)  # the farthest from its own last run
+        idle_turn = (turn - 1) % len(systems)  # the farthest from its own last run
         busy, idle = (used[t + 1][turn][machine] - used[t][turn][machine] for t in (turn, idle_turn))
         idle *= (times[turn + 1] - times[turn]) / (times[idle_turn + 1] - times[idle_turn])
         return (busy - idle) * 1000 / (load.rate * SECONDS)
-    return [[demand(turn, machine) for machine in range(cluster.size)] for turn, cluster in enumerate(clusters)]
+    return [[demand(turn, machine) for machine in range(len(machines))] for turn, machines in enumerate(used[0])]
 
 
-def measure(clusters: list[Cluster], name: str, count: int) -> typing.Iterator[dict[str, object]]:
-    rounds = [one_round(clusters, LOADS[name], seed) for seed in range(count + 1)][1:]
+def measure(systems: list[System], name: str, count: int) -> typing.Iterator[dict[str, object]]:
+    rounds = [one_round(systems, LOADS[name], seed) for seed in range(count + 1)][1:]
     for place, groups in enumerate(GROUPS, 1):
         figures = {"over_one_group": [max(r[1]) / max(r[place]) for r in rounds],
                    "over_plain": [max(r[0]) / max(r[place]) for r in rounds],
@@ -111,17 +120,18 @@ def main() -> None:
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("--rounds", type=int, default=effort(5, 1))
     parser.add_argument("--only", action="append", choices=LOADS)
+    parser.add_argument("--independent", action="store_true")
     parser.add_argument("--json", action="store_true", help="one object a line")
     options = parser.parse_args()
     use_installation(options.build)
     with contextlib.ExitStack() as stack:
-        clusters: list[Cluster] = []
-        for groups in (0, *GROUPS):
+        def start(groups: int) -> Cluster:
             cluster = Coordinators(groups, groups=groups, settings=SETTINGS) if groups else StockCluster(1, settings=SETTINGS)
-            clusters.append(stack.enter_context(cluster))
-            set_up(cluster)
+            set_up(stack.enter_context(cluster))
+            return cluster
+        systems = [[start(0)]] + [[start(1) for _ in range(size)] if options.independent else [start(size)] for size in GROUPS]
         for name in options.only or LOADS:
-            for row in measure(clusters, name, options.rounds):
+            for row in measure(systems, name, options.rounds):
                 text = ", ".join(f"{key} {value}" for key, value in row.items() if value is not None)
                 print(json.dumps(row) if options.json else text, flush=True)
 
