@@ -2,6 +2,7 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
+#include "extension/sharding/failing_row.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -119,6 +120,8 @@ void RaiseRemoteError(const PGresult* result, const char* group) {
     detail = nullptr;
   } else if (detail != nullptr && code == ERRCODE_UNIQUE_VIOLATION) {
     detail = WithOwnKey(detail, field(PG_DIAG_CONSTRAINT_NAME));
+  } else if (detail != nullptr && code == ERRCODE_NOT_NULL_VIOLATION && OidIsValid(table)) {
+    detail = WithFailingRow(detail, table, field(kFailingRowField));
   }
   const char* hint = field(PG_DIAG_MESSAGE_HINT);
   ereport(ERROR, (errcode(code),

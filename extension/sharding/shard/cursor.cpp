@@ -1,5 +1,6 @@
 #include "extension/sharding/shard/cursor.h"
 
+#include "extension/sharding/failing_row.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/shard/branches.h"
 #include "extension/sharding/shard/load.h"
@@ -218,7 +219,10 @@ void ShardCursor::Execute(PlannedStmt* statement, QueryEnvironment* inputs) {
                       parameters_, inputs, counts_rows_ ? INSTRUMENT_ROWS : 0);
   ExecutorStart(query, 0);
   query->estate->es_output_cid = command_;
+  ErrorContextCallback running = {error_context_stack, AttachFailingRow, query};
+  error_context_stack = &running;
   compat::RunToEnd(query);
+  error_context_stack = running.previous;
   ExecutorFinish(query);
   processed_ += query->estate->es_processed;
   if (counts_rows_) {
