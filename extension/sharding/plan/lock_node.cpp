@@ -6,6 +6,7 @@
 #include "pgcommon/compat_modify.h"
 
 extern "C" {
+#include "access/tableam.h"
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 }
@@ -27,6 +28,13 @@ ItemPointer TidIn(TupleTableSlot* row, AttrNumber column) {
   return !AttributeNumberIsValid(column) || row->tts_isnull[column - 1]
              ? nullptr
              : reinterpret_cast<ItemPointer>(DatumGetPointer(row->tts_values[column - 1]));
+}
+
+// The executor locks the row for it.
+bool HasBeforeTrigger(const ResultRelInfo* target, CmdType command) {
+  const TriggerDesc* has = target->ri_TrigDesc;
+  return has != nullptr && ((command == CMD_UPDATE && has->trig_update_before_row) ||
+                            (command == CMD_DELETE && has->trig_delete_before_row));
 }
 
 class LockNode {
@@ -123,8 +131,14 @@ class LockNode {
       if (ItemPointer tid = TidIn(row, columns->ctidAttNo);
           tid != nullptr && IsDistributed(mark.relation)) {
         lock = LockOf(TableFor(mark.relation), tid);
-        lock.mode = static_cast<LockTupleMode>(mark.strength - LCS_FORKEYSHARE);
+        lock.all_copies = true;
+      } else if (tid != nullptr && mark.relation->rd_tableam == GetHeapamTableAmRoutine()) {
+        lock = {.row = rows_.size(),
+                .state = WantedLock::State::kUnasked,
+                .tid = tid,
+                .heap = mark.relation};
       }
+      lock.mode = static_cast<LockTupleMode>(mark.strength - LCS_FORKEYSHARE);
       batch_.Add(lock);
     }
   }
@@ -145,6 +159,7 @@ class LockNode {
     }
     LockedTable& table = TableFor(target->ri_RelationDesc);
     WantedLock lock = LockOf(table, tid);
+    lock.all_copies = HasBeforeTrigger(target, change->operation);
     if (change->operation == CMD_MERGE) {
       ForeseeMerge(table, target, row, lock);
     } else if (change->operation == CMD_UPDATE) {
@@ -173,8 +188,7 @@ class LockNode {
   // A mode that is too weak is still safe: the queued change takes the stronger one.
   LockTupleMode ModeOfUpdate(const LockedTable& table, ResultRelInfo* target,
                              TupleTableSlot* row) const {
-    if (row == nullptr ||
-        (target->ri_TrigDesc != nullptr && target->ri_TrigDesc->trig_update_before_row)) {
+    if (row == nullptr || HasBeforeTrigger(target, CMD_UPDATE)) {
       return ExecUpdateLockMode(executor(), target);
     }
     for (int bit = bms_next_member(table.keys, -1); bit >= 0;
@@ -211,6 +225,7 @@ class LockNode {
       }
       if (ExecQual(step->mas_whenqual, context)) {
         lock.state = action.commandType == CMD_NOTHING ? lock.state : WantedLock::State::kUnasked;
+        lock.all_copies = HasBeforeTrigger(target, action.commandType);
         if (action.commandType == CMD_UPDATE) {
           // A policy must see the old row first.
           const bool known = repeats(action.targetList) && target->ri_WithCheckOptions == NIL;

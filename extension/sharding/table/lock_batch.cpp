@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "access/tableam.h"
+#include "utils/snapmgr.h"
 }
 
 namespace pgquorum::sharding {
@@ -43,10 +44,12 @@ void LockBatch::Add(const WantedLock& lock) {
     }
   }
   locks_ = lappend(locks_, added);
-  // A change takes the other copies when it is mirrored.
-  GroupSet copies = rules_.changes || lock.table == nullptr || lock.mode != LockTupleExclusive
-                        ? GroupSet()
-                        : lock.table->OtherCopies();
+  has_heap_ = has_heap_ || lock.heap != nullptr;
+  // Otherwise a change takes the other copies when it is mirrored.
+  GroupSet copies =
+      lock.all_copies && lock.mode == LockTupleExclusive && added->state == LockState::kUnasked
+          ? lock.table->OtherCopies()
+          : GroupSet();
   for (; !copies.empty() && SharesKeysAtAnyCopy(lock.table->relation()); ++copies) {
     added = &(*New<WantedLock>() = lock);
     added->group = copies.front();
@@ -63,14 +66,17 @@ const WantedLock* LockBatch::Before(int index) const {
 bool LockBatch::IsDue(int index) const {
   const WantedLock* before = Before(index);
   return at(index).state == LockState::kUnasked &&
-         (before == nullptr || before->state == LockState::kSettled ||
-          before->state == LockState::kAsked);
+         (before == nullptr || before->state == LockState::kAsked ||
+          (before->state == LockState::kSettled && before->version.lock != kChangedByStatement));
 }
 
 List* LockBatch::ChooseRequest() {
   List* chosen = NIL;
   for (int i = next_; i < list_length(locks_) && list_length(chosen) < window_; ++i) {
-    if (IsDue(i) && at(i).group == at(next_).group) {
+    if (IsDue(i) && at(i).held) {
+      const bool certain = Before(i) == nullptr || Before(i)->state == LockState::kSettled;
+      at(i).state = certain ? LockState::kSettled : LockState::kUnasked;
+    } else if (IsDue(i) && at(i).IsAtServerOf(at(next_))) {
       at(i).state = LockState::kAsked;
       chosen = lappend_int(chosen, i);
     } else if (rules_.ordered && at(i).state != LockState::kSettled) {
@@ -101,7 +107,8 @@ void LockBatch::Ask() {
   const bool helps =
       !HasChangesAfter(at(next_).version.read_by) && TableRequests::TakesBatches(group);
   List* chosen = helps ? ChooseRequest() : NIL;
-  if (list_length(chosen) < 2) {
+  // One lock saves nothing, but lets those of an ordinary table follow it.
+  if (list_length(chosen) < (has_heap_ ? 1 : 2)) {
     at(next_).state = LockState::kLeft;
     return;
   }
@@ -125,9 +132,43 @@ void LockBatch::Ask() {
   window_ = Max(kGrowth * tried, tried == list_length(chosen) ? window_ : 2);
 }
 
+bool LockBatch::TryHere(WantedLock& lock) const {
+  ItemPointerData tid = *lock.tid;
+  TM_FailureData failure = {};
+  TupleTableSlot* row = table_slot_create(lock.heap, nullptr);
+  // Only the weakest mode can be had beside an update.
+  const TM_Result result = table_tuple_lock(
+      lock.heap, &tid, GetActiveSnapshot(), row, rules_.command, lock.mode, LockWaitSkip,
+      lock.mode == LockTupleKeyShare ? TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS : 0, &failure);
+  ExecDropSingleTupleTableSlot(row);
+  lock.state = result == TM_Ok                           ? LockState::kSettled
+               : result == TM_WouldBlock && rules_.skips ? LockState::kSkipped
+                                                         : LockState::kLeft;
+  for (WantedLock* other : Each<WantedLock>(result == TM_Ok && rules_.ordered ? locks_ : NIL)) {
+    other->held = other->held || (other->heap == lock.heap && other->mode == lock.mode &&
+                                  ItemPointerEquals(other->tid, lock.tid));
+  }
+  return lock.state != LockState::kLeft;
+}
+
+// The coordinator does as a group would. The executor then finds that it has the locks.
+void LockBatch::LockHere() {
+  const List* chosen = ChooseRequest();
+  bool stopped = false;
+  for (int i = 0; i < list_length(chosen); ++i) {
+    const int index = list_nth_int(chosen, i);
+    at(index).state = LockState::kUnasked;
+    stopped = stopped || (IsDue(index) && !TryHere(at(index)));
+  }
+}
+
 bool LockBatch::Reach(int row) {
   if (rules_.changes && next_ > 0 && IsLastChanged(*at(next_ - 1).tid)) {
-    at(next_ - 1).state = LockState::kChanged;
+    int last = next_ - 1;
+    while (at(last).is_copy()) {
+      --last;
+    }
+    at(last).state = LockState::kChanged;
   }
   bool skipped = false;
   for (; next_ < list_length(locks_) && at(next_).row == row; ++next_) {
@@ -137,7 +178,7 @@ bool LockBatch::Reach(int row) {
     } else if (lock.first != nullptr && lock.first->version.lock == kChangedByStatement) {
       *lock.tid = *lock.first->tid;
     } else if (IsDue(next_)) {
-      Ask();
+      lock.heap != nullptr ? LockHere() : Ask();
     }
     skipped = skipped || lock.state == LockState::kSkipped;
   }

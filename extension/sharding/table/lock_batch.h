@@ -26,9 +26,16 @@ struct WantedLock {
   RowVersion version = {};
   ItemPointer tid = nullptr;          // where the executor will read it
   const WantedLock* first = nullptr;  // an earlier one for a change of the same row
+  bool all_copies = false;  // the executor will lock a reference table's row before any change
   bool last_copy = false;
+  // Of an ordinary table's row, in place of `table` and `version`.
+  Relation heap = nullptr;
+  bool held = false;  // for an earlier row of the join
 
   bool is_copy() const { return group != version.group; }
+  bool IsAtServerOf(const WantedLock& other) const {
+    return group == other.group && (heap == nullptr) == (other.heap == nullptr);
+  }
 };
 
 // Allocates in the current memory context.
@@ -53,11 +60,14 @@ class LockBatch {
   bool IsDue(int index) const;
   List* ChooseRequest();
   void Ask();
+  void LockHere();
+  bool TryHere(WantedLock& lock) const;
   void ReadAnswer(StringInfo reply, WantedLock& lock) const;
 
   Rules rules_;
   List* locks_ = NIL;
   int next_ = 0;
+  bool has_heap_ = false;
   int window_ = INT_MAX;  // locks in a request; it shrinks while rows are contended
 };
 
