@@ -1,9 +1,10 @@
-// The part of compat.h about the state of the executor node ModifyTable.
+// The part of compat.h about the state of the executor nodes ModifyTable and Append.
 #pragma once
 
 #include "pgcommon/compat.h"
 
 extern "C" {
+#include "executor/execPartition.h"
 #include "executor/executor.h"
 }
 
@@ -36,6 +37,15 @@ inline TupleConversionMap* RootToChildMap(ResultRelInfo* partition,
   return ExecGetRootToChildMap(partition, state);
 #else
   return partition->ri_RootToPartitionMap;
+#endif
+}
+
+// Of an Append, with the present values of its parameters.
+inline Bitmapset* MatchingBranches(PartitionPruneState* pruning) {
+#if PG_VERSION_NUM >= 180000
+  return ExecFindMatchingSubPlans(pruning, false, nullptr);
+#else
+  return ExecFindMatchingSubPlans(pruning, false);
 #endif
 }
 

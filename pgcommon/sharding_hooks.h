@@ -63,12 +63,13 @@ struct ModuleHooks {
   // At READ COMMITTED, in memory that lasts as long as the action.
   void (*before_rule_action)();
   void (*after_start)(QueryDesc*);
-  void (*before_full_run)(QueryDesc*);
-  void (*after_run)();
+  void (*before_run)(QueryDesc*, bool to_end);
+  // Of a statement that writes. COPY has no executor to show.
+  void (*after_run)(const EState*);
   // At least before its first call in a statement.
   void (*before_trigger)();
-  // For a foreign key's trigger on the parent. True: it need not run.
-  bool (*settle_removed_key)(const TriggerData*);
+  // For a foreign key's trigger. True: it need not run.
+  bool (*settle_foreign_key)(const TriggerData*);
   void (*before_ddl)(Node*);
   void (*after_ddl)(Node*);
   void (*before_catalog_change)(ChangeReach);
@@ -92,6 +93,8 @@ struct Bridge {
   void (*enter_standby_scope)();
   void (*refuse_on_standby)(const char* action);  // raises
   Announcements announcements;
+  // From this command of the transaction on, none was a MERGE or had a WITH that writes.
+  CommandId unmixed_since;
   const bool* distributed_query;
   const bool* atomic_reads;
   const bool* adaptive_dop;

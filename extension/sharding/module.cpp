@@ -15,8 +15,8 @@
 #include "extension/sharding/standby/sequences.h"
 #include "extension/sharding/table/copy_state.h"
 #include "extension/sharding/table/ddl.h"
+#include "extension/sharding/table/foreign_keys.h"
 #include "extension/sharding/table/indexes.h"
-#include "extension/sharding/table/removed_keys.h"
 #include "extension/sharding/table/row_versions.h"
 #include "extension/sharding/table/rows.h"
 #include "pgcommon/compat_module.h"
@@ -86,10 +86,10 @@ constexpr ModuleHooks kModuleHooks = {.plan = PlanWithFragments,
                                       .before_stable_function = GroupSnapshot::BeforeStableFunction,
                                       .before_rule_action = GroupSnapshot::BeforeRuleAction,
                                       .after_start = AfterExecutorStart,
-                                      .before_full_run = BeforeFullRun,
-                                      .after_run = FlushInserts,
+                                      .before_run = BeforeRun,
+                                      .after_run = FlushWritesOf,
                                       .before_trigger = FlushEndedCopy,
-                                      .settle_removed_key = SettleRemovedKey,
+                                      .settle_foreign_key = SettleForeignKey,
                                       .before_ddl = BeforeDdl,
                                       .after_ddl = AfterDdl,
                                       .before_catalog_change = BeginCatalogChange,

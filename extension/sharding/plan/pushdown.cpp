@@ -7,6 +7,7 @@
 #include "extension/sharding/plan/policies.h"
 #include "extension/sharding/plan/read_ahead.h"
 #include "extension/sharding/plan/standby_split.h"
+#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/pruning.h"
@@ -282,6 +283,9 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   }
   plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
+  plan.spec.may_raise =
+      !AnyInTree(plan.parameters, 0, [](Node* node, int) { return IsA(node, Var); }) ||
+      MayRaise(split.fragment);
   plan.spec.joins |= census.tables > 1 ? kColocatedJoin : 0;
   compat::ClearRangeTable(split.merge);
   split.merge->rtable = list_make1(FragmentEntry(

@@ -3,6 +3,7 @@
 #include "extension/sharding/plan/lock_node.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/scan_node.h"
+#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/plan/user_code.h"
 #include "extension/sharding/table/pruning.h"
@@ -14,11 +15,14 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
+List* g_watching_executors = NIL;
+
 void InsertBelow(Plan* parent, const CustomScanMethods* methods, const ReadAheadSpec& spec) {
   Plan* source = outerPlan(parent);
   CustomScan* node = makeNode(CustomScan);
   node->methods = methods;
-  node->custom_private = list_make3_int(spec.in_step, spec.ordered, spec.shares_table);
+  node->custom_private = list_make5_int(spec.in_step, spec.ordered, spec.shares_table, spec.drained,
+                                        spec.allows_surplus);
   Plan& plan = node->scan.plan;
   plan.startup_cost = source->startup_cost;
   plan.total_cost = source->total_cost;
@@ -132,6 +136,23 @@ class ReadAheadPlanner {
     }
   }
 
+  void VisitLoop(NestLoop* join, bool drained) {
+    const List* inner = spec_.in_step ? NIL : NodesToLookUp(join);
+    if (inner == NIL) {
+      return;
+    }
+    ReadAheadSpec spec = spec_;
+    spec.drained = drained;
+    spec.allows_surplus = AllowsSurplusRows(outerPlan(join), false);
+    for (Plan* node : Each<Plan>(inner)) {
+      spec.allows_surplus =
+          spec.allows_surplus && (!IsDistributedScan(node) || AllowsSurplusRuns(node));
+    }
+    if (spec.drained || spec.allows_surplus) {
+      InsertBelow(&join->join.plan, LookupNodeMethods(), spec);
+    }
+  }
+
   void Visit(Plan* plan, bool drained) {
     if (plan == nullptr) {
       return;
@@ -139,15 +160,17 @@ class ReadAheadPlanner {
     check_stack_depth();
     Visit(outerPlan(plan), DrainsOuterSide(plan, drained));
     Visit(innerPlan(plan), false);
+    for (Plan* branch : Each<Plan>(BranchesOf(plan))) {
+      Visit(branch, drained && IsA(plan, Append));
+    }
     if (IsA(plan, SubqueryScan)) {
       Visit(castNode(SubqueryScan, plan)->subplan, drained);
     } else if (IsA(plan, LockRows) && drained) {
       VisitLocks(castNode(LockRows, plan));
     } else if (IsA(plan, Limit) && IsA(outerPlan(plan), LockRows)) {
       VisitLocks(castNode(LockRows, outerPlan(plan)));  // the node obeys this limit
-    } else if (IsA(plan, NestLoop) && drained && !spec_.in_step &&
-               castNode(NestLoop, plan)->nestParams != NIL && CanLookUpAhead(innerPlan(plan))) {
-      InsertBelow(plan, LookupNodeMethods(), spec_);
+    } else if (IsA(plan, NestLoop)) {
+      VisitLoop(castNode(NestLoop, plan), drained);
     } else if (IsA(plan, ModifyTable) &&
                DistributionOf(Entry(castNode(ModifyTable, plan)->nominalRelation))) {
       VisitChange(castNode(ModifyTable, plan));
@@ -183,7 +206,30 @@ PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request) {
 
 ReadAheadSpec SpecOf(const CustomScanState& node) {
   const List* flags = castNode(CustomScan, node.ss.ps.plan)->custom_private;
-  return {linitial_int(flags) != 0, lsecond_int(flags) != 0, lthird_int(flags) != 0};
+  return {linitial_int(flags) != 0, lsecond_int(flags) != 0, lthird_int(flags) != 0,
+          lfourth_int(flags) != 0, llast_int(flags) != 0};
+}
+
+List* BranchesOf(Plan* plan) {
+  return IsA(plan, Append)        ? castNode(Append, plan)->appendplans
+         : IsA(plan, MergeAppend) ? castNode(MergeAppend, plan)->mergeplans
+                                  : NIL;
+}
+
+void WatchRuns(EState* executor) {
+  auto* end = static_cast<MemoryContextCallback*>(
+      MemoryContextAlloc(executor->es_query_cxt, sizeof(MemoryContextCallback)));
+  end->func = [](void* ended) {
+    g_watching_executors = list_delete_ptr(g_watching_executors, ended);
+  };
+  end->arg = executor;
+  MemoryContextRegisterResetCallback(executor->es_query_cxt, end);
+  InContext(TopMemoryContext,
+            [executor] { g_watching_executors = lappend(g_watching_executors, executor); });
+}
+
+bool WatchesRuns(const EState* executor) {
+  return list_member_ptr(g_watching_executors, executor);
 }
 
 void RowsAhead::Clear() {

@@ -13,14 +13,22 @@ namespace pgquorum::sharding {
 
 // What the planner tells such a node.
 struct ReadAheadSpec {
-  bool in_step = false;       // each row must be finished before the next is read
-  bool ordered = false;       // the statement has an ORDER BY
-  bool shares_table = false;  // another part of the statement writes the same table
+  bool in_step = false;         // each row must be finished before the next is read
+  bool ordered = false;         // the statement has an ORDER BY
+  bool shares_table = false;    // another part of the statement writes the same table
+  bool drained = false;         // a run to the end reads all rows of the node
+  bool allows_surplus = false;  // see surplus_rows.h
 };
 
 // Plans the query, and adds the nodes of lock_node.h, lookup_node.h and upsert_node.h.
 PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request);
 ReadAheadSpec SpecOf(const CustomScanState& node);
+// Of an Append or MergeAppend; otherwise NIL.
+List* BranchesOf(Plan* plan);
+
+// A node of this executor has to be told of each run. Other plans are not searched for such nodes.
+void WatchRuns(EState* executor);
+bool WatchesRuns(const EState* executor);
 
 // Of a class that begins with a CustomScanState, and has Next() and Rescan().
 template <typename State, const char* kName>
@@ -31,6 +39,9 @@ struct ReadAheadMethods {
     methods.BeginCustomScan = [](CustomScanState* node, EState* executor, int flags) {
       outerPlanState(node) = ExecInitNode(outerPlan(node->ss.ps.plan), executor, flags);
       node->ss.ps.resultopsfixed = false;
+      if (!SpecOf(*node).in_step) {
+        WatchRuns(executor);
+      }
     };
     methods.ExecCustomScan = [](CustomScanState* node) {
       return reinterpret_cast<State*>(node)->Next();

@@ -47,6 +47,9 @@ class DistributedScan {
     late_route_ = AnyInTree(plan_.route, 0, [](Node* node, int) {
       return IsA(node, Param) && castNode(Param, node)->paramkind == PARAM_EXEC;
     });
+    if (plan_.spec.locks_if_drained) {
+      WatchRuns(executor);
+    }
     if (OidIsValid(plan_.spec.split)) {
       standbys_ = New<StandbyCursor>();
     } else if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0) {
@@ -344,18 +347,17 @@ bool IsDistributedScan(PlanState* node) {
   return IsA(node, CustomScanState) && castNode(CustomScanState, node)->methods == &kExecMethods;
 }
 
-bool IsDistributedScan(Plan* plan) {
-  return IsA(plan, CustomScan) && castNode(CustomScan, plan)->methods == &kScanMethods;
-}
-
-bool AnnounceDraining(PlanState* node, void* context) {
-  if (IsDistributedScan(node)) {
-    DistributedScan::Of(node).ExpectDraining();
+bool AnnounceRunTo(PlanState* node, void* context) {
+  const bool to_end = *static_cast<bool*>(context);
+  if (to_end) {
+    if (IsDistributedScan(node)) {
+      DistributedScan::Of(node).ExpectDraining();
+    }
+    EnableLockBatches(node);
+    EnableUpsertBatches(node);
   }
-  EnableLockBatches(node);
-  EnableLookupBatches(node);
-  EnableUpsertBatches(node);
-  return planstate_tree_walker(node, compat::Walker(AnnounceDraining), context);
+  EnableLookupBatches(node, to_end);
+  return planstate_tree_walker(node, compat::Walker(AnnounceRunTo), context);
 }
 
 // While a scan waits for a partition's lock, ATTACH can take rows from that partition to a new one.
@@ -372,7 +374,7 @@ void FlushAtEndOf(PlanState* change) {
     ExecSetExecProcNode(change, [](PlanState* node) {
       TupleTableSlot* row = modify(node);
       if (TupIsNull(row)) {
-        FlushInserts();
+        FlushWritesOf(node->state);
       }
       return row;
     });
@@ -429,6 +431,10 @@ CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
   return node;
 }
 
+bool IsDistributedScan(Plan* plan) {
+  return IsA(plan, CustomScan) && castNode(CustomScan, plan)->methods == &kScanMethods;
+}
+
 bool IsLockingScan(Plan* plan) {
   return IsDistributedScan(plan) &&
          ScanPlan::From(castNode(CustomScan, plan)).spec.lock != kNoRowLock;
@@ -456,8 +462,10 @@ void ExpectLookup(PlanState* scan, const Lookup* lookup) {
   DistributedScan::Of(scan).Expect(lookup);
 }
 
-void BeforeFullRun(QueryDesc* query) {
-  AnnounceDraining(query->planstate, nullptr);
+void BeforeRun(QueryDesc* query, bool to_end) {
+  if (WatchesRuns(query->estate)) {
+    AnnounceRunTo(query->planstate, &to_end);
+  }
 }
 
 void AfterExecutorStart(QueryDesc* query) {

@@ -5,6 +5,7 @@
 
 namespace pgquorum::sharding {
 
+bool IsDistributedScan(Plan* plan);
 bool IsLockingScan(Plan* plan);
 
 // For the inner side of a nested loop (lookup_node.h).
@@ -17,7 +18,7 @@ void ExpectLookup(PlanState* scan, const Lookup* lookup);
 
 // Takes the statement's snapshots at the groups that its scans can need.
 void AfterExecutorStart(QueryDesc* query);
-// The executor is about to fetch all rows that are left.
-void BeforeFullRun(QueryDesc* query);
+// `to_end`: the executor is about to fetch all rows that are left.
+void BeforeRun(QueryDesc* query, bool to_end);
 
 }  // namespace pgquorum::sharding

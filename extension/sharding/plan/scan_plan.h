@@ -23,6 +23,7 @@ struct ScanSpec {
   bool first_copy = false;        // of a reference table, where its writers meet
   int lock = kNoRowLock;          // the LockTupleMode of `locking_sql`
   bool locks_if_drained = false;  // rows that nobody fetches must stay unlocked
+  bool may_raise = false;         // of a fragment; only a correlated one is examined
   std::array<int, kMaxInputs> input_keys = {};  // the column to hash; 0: broadcast
 };
 

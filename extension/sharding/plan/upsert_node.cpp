@@ -110,6 +110,7 @@ class UpsertNode {
     ResultRelInfo* info;
     TupleTableSlot* slot;
     bool in_step;
+    int lock;
   };
 
   EState* executor() const { return state_.ss.ps.state; }
@@ -118,8 +119,7 @@ class UpsertNode {
   }
 
   Size Send(std::span<UpsertedRow> rows) const {
-    const int lock = updates() ? ExecUpdateLockMode(executor(), rows[0].target) : kNoRowLock;
-    return UpsertAhead(executor()->es_output_cid, lock, SpecOf(state_).shares_table, rows);
+    return UpsertAhead(executor()->es_output_cid, SpecOf(state_).shares_table, rows);
   }
 
   // False if nothing is left to do. The executor may not know the index of such a conflict: the
@@ -156,7 +156,7 @@ class UpsertNode {
       }
       source_ = nullptr;
       if (Complete(target->info, target->slot)) {
-        rows_[count_++] = {target->info, CopyOfRow(target->slot, memory_)};
+        rows_[count_++] = {target->info, CopyOfRow(target->slot, memory_), target->lock};
         if (target->in_step) {
           return;
         }
@@ -177,7 +177,8 @@ class UpsertNode {
     }
     auto* target = New<Target>();
     *target = {info, ExecInitExtraTupleSlot(executor(), table->rd_att, &TTSOpsVirtual),
-               !batches_ || RowsInteract(insert_, info)};
+               !batches_ || RowsInteract(insert_, info),
+               updates() ? ExecUpdateLockMode(executor(), info) : kNoRowLock};
     targets_ = lcons(target, targets_);
     return target;
   }

@@ -44,6 +44,7 @@ sharding::Bridge g_bridge = {.version = kVersion,
                              .enter_standby_scope = sharding::EnterStandbyScope,
                              .refuse_on_standby = sharding::RaiseOutOfScope,
                              .announcements = {},
+                             .unmixed_since = FirstCommandId,
                              .distributed_query = &guc::distributed_query,
                              .atomic_reads = &guc::distributed_atomic_reads,
                              .adaptive_dop = &guc::adaptive_dop,
@@ -171,7 +172,7 @@ void RunDistributed(RunUtility next, UtilityCall call) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {
     sharding::CheckUndistributedCopy(castNode(CopyStmt, node));
-    Forward<&sharding::ModuleHooks::after_run>();
+    Forward<&sharding::ModuleHooks::after_run>(nullptr);
   }
 }
 
@@ -182,10 +183,16 @@ void RunOnMember(RunUtility next, UtilityCall call) {
   sharding::EndChangingStatement(held);
 }
 
-void AnnounceFullRun(RunQuery next, QueryRun run) {
-  if (run.count == 0 && ScanDirectionIsForward(run.direction)) {
-    Forward<&sharding::ModuleHooks::before_full_run>(run.query);
+// The module may be loaded only by the statement's triggers.
+void NoteMixedWrites(const QueryDesc* query) {
+  if (query->operation == CMD_MERGE || query->plannedstmt->hasModifyingCTE) {
+    g_bridge.unmixed_since = GetCurrentCommandId(false) + 1;
   }
+}
+
+void AnnounceRun(RunQuery next, QueryRun run) {
+  Forward<&sharding::ModuleHooks::before_run>(
+      run.query, run.count == 0 && ScanDirectionIsForward(run.direction));
   next(run);
 }
 
@@ -212,6 +219,7 @@ void EndShardedTransaction(XactEvent event) {
   Forward<&sharding::ModuleHooks::on_transaction>(event);
   sharding::LeaveStandbyScope();
   g_bridge.announcements.in_transaction = false;
+  g_bridge.unmixed_since = FirstCommandId;
 }
 
 void AtShardedSubtransaction(SubXactEvent event) {
@@ -224,7 +232,7 @@ void AtShardedSubtransaction(SubXactEvent event) {
 void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
   next(query);
   if (Writes(query)) {
-    Forward<&sharding::ModuleHooks::after_run>();
+    Forward<&sharding::ModuleHooks::after_run>(query->estate);
   }
 }
 
@@ -310,8 +318,9 @@ Handlers ShardingHandlers(bool member) {
     Forward<&ModuleHooks::after_start>(start.query);
     sharding::CheckUndistributedTables(start.query);
     NoteSnapshotRead(start.query);
+    NoteMixedWrites(start.query);
   };
-  handlers.run_query = AnnounceFullRun;
+  handlers.run_query = AnnounceRun;
   handlers.finish_query = SendQueuedInserts;
   handlers.run_utility = member ? RunOnMember : RunDistributed;
   handlers.check_commit = CheckShardedCommit;

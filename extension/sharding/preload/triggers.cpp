@@ -14,13 +14,13 @@ namespace {
 Datum UnlessKeyIsSettled(PGFunction next, FunctionCallInfo fcinfo) {
   const sharding::ModuleHooks* module = sharding::FindBridge()->module;
   return module != nullptr && CALLED_AS_TRIGGER(fcinfo) &&
-                 module->settle_removed_key(reinterpret_cast<TriggerData*>(fcinfo->context))
+                 module->settle_foreign_key(reinterpret_cast<TriggerData*>(fcinfo->context))
              ? PointerGetDatum(nullptr)
              : next(fcinfo);
 }
 
 template <Oid... kFunctions>
-void WrapParentTriggers() {
+void WrapTriggers() {
   (AroundBuiltin<kFunctions, UnlessKeyIsSettled>(), ...);
 }
 
@@ -34,10 +34,10 @@ void AnnounceIfTrigger(Oid function) {
 }
 
 void WrapForeignKeyTriggers() {
-  WrapParentTriggers<F_RI_FKEY_NOACTION_DEL, F_RI_FKEY_NOACTION_UPD, F_RI_FKEY_RESTRICT_DEL,
-                     F_RI_FKEY_RESTRICT_UPD, F_RI_FKEY_CASCADE_DEL, F_RI_FKEY_CASCADE_UPD,
-                     F_RI_FKEY_SETNULL_DEL, F_RI_FKEY_SETNULL_UPD, F_RI_FKEY_SETDEFAULT_DEL,
-                     F_RI_FKEY_SETDEFAULT_UPD>();
+  WrapTriggers<F_RI_FKEY_CHECK_INS, F_RI_FKEY_CHECK_UPD, F_RI_FKEY_NOACTION_DEL,
+               F_RI_FKEY_NOACTION_UPD, F_RI_FKEY_RESTRICT_DEL, F_RI_FKEY_RESTRICT_UPD,
+               F_RI_FKEY_CASCADE_DEL, F_RI_FKEY_CASCADE_UPD, F_RI_FKEY_SETNULL_DEL,
+               F_RI_FKEY_SETNULL_UPD, F_RI_FKEY_SETDEFAULT_DEL, F_RI_FKEY_SETDEFAULT_UPD>();
 }
 
 }  // namespace pgquorum::hooks

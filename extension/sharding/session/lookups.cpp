@@ -14,7 +14,7 @@ GroupSet QueueLookups(const List* lookups, const GroupSnapshot& snapshot) {
       lookup->sent = lookup->sent && At(group).Supports(GroupLevel::kOperations);
     }
     for (const int group : lookup->sent ? lookup->placement.groups : GroupSet()) {
-      StringInfo out = At(group).Queue(Access::kRead);
+      StringInfo out = At(group).Queue(lookup->fragment.writes ? Access::kWrite : Access::kRead);
       Put(out, Op::kLookUp, NextNumber(), snapshot.number());
       lookup->fragment.Write(out);
       lookup->placement.Write(out, group);

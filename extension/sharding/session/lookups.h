@@ -1,4 +1,4 @@
-// Many runs of a fragment that reads, in one request to each group.
+// Many runs of a fragment that waits for no row, in one request to each group.
 #pragma once
 
 #include "extension/sharding/session/fragment.h"

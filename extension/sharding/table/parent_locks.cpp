@@ -1,5 +1,8 @@
 #include "extension/sharding/table/parent_locks.h"
 
+#include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/session/lookups.h"
+#include "extension/sharding/table/heap_writes.h"
 #include "extension/sharding/table/pruning.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/row_versions.h"
@@ -9,6 +12,7 @@
 extern "C" {
 #include "catalog/pg_am.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_operator.h"
 #include "utils/array.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
@@ -33,8 +37,8 @@ struct Child {
 
 // The latest batch of a table.
 struct CheckedRows {
-  Oid relation = InvalidOid;
-  int trigger_depth = 0;  // so that a trigger's own inserts do not displace it
+  Oid owner = InvalidOid;
+  int trigger_depth = 0;
   SubTransactionId subtransaction = InvalidSubTransactionId;  // that has the locks
   int64 begin = 0;
   int64 end = 0;
@@ -81,7 +85,7 @@ class ParentLookup {
       return;
     }
     parent_ = table_open(key_.confrelid, RowShareLock);
-    if (HasPlainEquality(child_, parent_, key_)) {
+    if (HasKnownEquality(child_, parent_, key_)) {
       if (const std::optional<Table> table = FindTable(key_.confrelid)) {
         LockAtGroups(*table, asking);
       } else if (const std::optional<Table> leaf = DistributionOfParent(key_.confrelid)) {
@@ -102,15 +106,47 @@ class ParentLookup {
     return *TupleDescAttr(parent_->rd_att, key_.confkey[i] - 1);
   }
 
-  const char* QueryOn(const char* table) const {
+  KeyEquality EqualityAt(int i) const { return EqualityOf(child_, parent_, key_, i); }
+
+  bool GroupsCanCompare() const {
+    for (int i = 0; i < key_.nkeys; ++i) {
+      if (EqualityAt(i) == KeyEquality::kOwnOperator &&
+          !(GroupsHaveObject(TypeRelationId, TypeOf(i)) &&
+            GroupsHaveObject(OperatorRelationId, key_.conpfeqop[i]))) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  void AppendEquality(StringInfo text, int i, bool at_group) const {
+    const char* column = psprintf("p.%s", quote_identifier(NameStr(ParentColumn(i).attname)));
+    const char* value = psprintf("k.k%d", i);
+    const Oid type = TypeOf(i);
+    const auto decoded = [type](const char* stored) {
+      return psprintf("pgquorum_internal.stored_value(%s, NULL::%s)", stored,
+                      format_type_be_qualified(type));
+    };
+    if (!at_group) {
+      generate_operator_clause(text, column, ParentColumn(i).atttypid, key_.conpfeqop[i], value,
+                               type);
+    } else if (EqualityAt(i) == KeyEquality::kOwnOperator) {
+      generate_operator_clause(text, decoded(column), type, key_.conpfeqop[i], decoded(value),
+                               type);
+    } else {
+      appendStringInfo(text, "%s OPERATOR(pg_catalog.=) %s", column, value);
+    }
+  }
+
+  const char* QueryOn(const char* table, bool at_group) const {
     StringInfo arrays = makeStringInfo();
     StringInfo names = makeStringInfo();
     StringInfo condition = makeStringInfo();
     for (int i = 0; i < key_.nkeys; ++i) {
       appendStringInfo(arrays, "%spg_catalog.unnest($%d)", i == 0 ? "" : ", ", i + 1);
       appendStringInfo(names, "k%d, ", i);
-      appendStringInfo(condition, "%sp.%s OPERATOR(pg_catalog.=) k.k%d", i == 0 ? "" : " AND ",
-                       quote_identifier(NameStr(ParentColumn(i).attname)), i);
+      appendStringInfoString(condition, i == 0 ? "" : " AND ");
+      AppendEquality(condition, i, at_group);
     }
     return psprintf(
         "SELECT k.n FROM ROWS FROM (%s) WITH ORDINALITY k (%sn), "
@@ -119,13 +155,26 @@ class ParentLookup {
         LockingClause(LockTupleKeyShare, LockWaitSkip));
   }
 
-  ParamListInfo KeysOf(const List* rows) const {
+  static Datum AsBytea(ValueCodec& codec, Datum value) {
+    StringInfoData sized;
+    initStringInfo(&sized);
+    codec.Write(&sized, value, false);
+    const std::string_view bytes = GetBytes(&sized);
+    text* stored = cstring_to_text_with_len(bytes.data(), static_cast<int>(bytes.size()));
+    pfree(sized.data);
+    return PointerGetDatum(stored);
+  }
+
+  ParamListInfo KeysOf(const List* rows, bool at_group) const {
     ParamListInfo arrays = makeParamList(key_.nkeys);
     for (int i = 0; i < key_.nkeys; ++i) {
-      const Oid type = TypeOf(i);
+      const Oid type = at_group ? StorageType(TypeOf(i)) : TypeOf(i);
+      const bool encodes = type == BYTEAOID && type != TypeOf(i);
+      ValueCodec codec(TypeOf(i));
       ArrayBuildState* array = initArrayResult(type, CurrentMemoryContext, false);
       for (const Child* child : Each<Child>(rows)) {
-        accumArrayResult(array, child->row->tts_values[key_.conkey[i] - 1], false, type,
+        const Datum value = child->row->tts_values[key_.conkey[i] - 1];
+        accumArrayResult(array, encodes ? AsBytea(codec, value) : value, false, type,
                          CurrentMemoryContext);
       }
       arrays->params[i] = {makeArrayResult(array, CurrentMemoryContext), false, PARAM_FLAG_CONST,
@@ -147,11 +196,7 @@ class ParentLookup {
 
   // A key includes the partition key, so only one partition can have it.
   void LockInPartitions(int distribution_key, List* rows) const {
-    // PostgreSQL's check then reads with another snapshot than the transaction's.
-    if (IsolationUsesXactSnapshot()) {
-      return;
-    }
-    const ParamListInfoData* arrays = KeysOf(rows);
+    const ParamListInfoData* arrays = KeysOf(rows, false);
     List* conditions = NIL;
     for (int i = 0; i < key_.nkeys; ++i) {
       const FormData_pg_attribute& column = ParentColumn(i);
@@ -177,13 +222,18 @@ class ParentLookup {
   }
 
   void LockAtGroups(const Table& table, List* rows) const {
-    GroupSnapshot* snapshot = GroupSnapshot::Make(false);
+    if (!GroupsCanCompare()) {
+      return;
+    }
+    // PostgreSQL's check reads a partitioned table with the latest snapshot at any isolation level.
+    GroupSnapshot* snapshot =
+        GroupSnapshot::Make(parent_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE);
+    const char* sql = QueryOn(table.ChunkName(), true);
     if (table.is_reference()) {
       const Placement copy = Placement::OfReference(
           SharesKeysAtAnyCopy(parent_) ? snapshot->AnyGroup() : ActiveGroups().front());
       snapshot->Need(copy.groups);
-      snapshot->Take(false);
-      return LockInChunk(table, copy, *snapshot, rows);
+      return Ask(list_make1(LookupOf(sql, copy, rows)), list_make1(rows), *snapshot);
     }
     // Every unique index has the distribution key.
     const auto place = static_cast<int>(
@@ -198,39 +248,58 @@ class ParentLookup {
       chunks.set(chunk);
     }
     snapshot->Need(Placement::OfChunks(chunks).groups);
-    snapshot->Take(false);
+    List* lookups = NIL;
+    List* askers = NIL;
     for (Size chunk = 0; chunk < by_chunk.size(); ++chunk) {
       if (chunks[chunk]) {
-        LockInChunk(table, Placement::OfChunks(ChunkSet().set(chunk)), *snapshot, by_chunk[chunk]);
+        lookups = lappend(
+            lookups, LookupOf(sql, Placement::OfChunks(ChunkSet().set(chunk)), by_chunk[chunk]));
+        askers = lappend(askers, by_chunk[chunk]);
       }
     }
+    Ask(lookups, askers, *snapshot);
   }
 
-  void LockInChunk(const Table& table, const Placement& placement, GroupSnapshot& snapshot,
-                   List* rows) const {
+  Lookup* LookupOf(const char* sql, const Placement& placement, const List* rows) const {
+    return &(*New<Lookup>() = {{.sql = sql,
+                                .parameters = KeysOf(rows, true),
+                                .column_types = list_make1_oid(INT8OID),
+                                .command = GetCurrentCommandId(false),
+                                .writes = true},
+                               placement});
+  }
+
+  // `askers` has the rows of each lookup.
+  static void Ask(const List* lookups, const List* askers, GroupSnapshot& snapshot) {
+    snapshot.Take(false);
     FragmentCursor cursor;
-    cursor.Begin(placement);
-    cursor.Open({.sql = QueryOn(table.ChunkName()),
-                 .parameters = KeysOf(rows),
-                 .column_types = list_make1_oid(INT8OID),
-                 .command = GetCurrentCommandId(false),
-                 .writes = true},
-                snapshot);
+    if (list_length(lookups) > 1) {
+      RunLookups(lookups, snapshot, cursor.counters());
+    }
     ValueCodec subscript(INT8OID);
-    for (std::string_view row; cursor.Next(row);) {
-      StringInfoData in = Reader(row);
-      bool is_null = false;
-      MarkFound(rows, subscript.Read(&in, &is_null));
+    for (int i = 0; i < list_length(lookups); ++i) {
+      if (const auto* lookup = static_cast<Lookup*>(list_nth(lookups, i));
+          lookup->rows != nullptr) {
+        cursor.OpenWith(lookup->placement, BytesOf(*lookup->rows));
+      } else {
+        cursor.Begin(lookup->placement);
+        cursor.Open(lookup->fragment, snapshot);
+      }
+      for (std::string_view row; cursor.Next(row);) {
+        StringInfoData in = Reader(row);
+        bool is_null = false;
+        MarkFound(static_cast<List*>(list_nth(askers, i)), subscript.Read(&in, &is_null));
+      }
     }
   }
 
   void LockHere(List* rows) const {
     AsForeignKeyOf(parent_, [&] {
       SPIExecuteOptions options = {};
-      options.params = KeysOf(rows);
+      options.params = KeysOf(rows, false);
       const char* name = quote_qualified_identifier(
           get_namespace_name(RelationGetNamespace(parent_)), RelationGetRelationName(parent_));
-      const bool ran = SPI_execute_extended(QueryOn(name), &options) == SPI_OK_SELECT;
+      const bool ran = SPI_execute_extended(QueryOn(name, false), &options) == SPI_OK_SELECT;
       for (uint64 i = 0; ran && i < SPI_processed; ++i) {
         bool is_null = false;
         MarkFound(rows, SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null));
@@ -283,13 +352,13 @@ List* ReadChildren(Relation relation, int keys, int64& position) {
 
 // `remote`: PostgreSQL's check would ask a group even if all parents are ordinary tables.
 void CheckBatch(CheckedRows& batch, int64 position, bool remote) {
-  Relation relation = table_open(batch.relation, NoLock);
+  Relation relation = table_open(batch.owner, NoLock);
   List* keys = NIL;
   for (ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(Copy(RelationGetFKeyList(relation)))) {
     remote = remote || FindTable(key->confrelid) ||
              list_member_oid(PartitionedRelations(), key->confrelid);
     // A key is listed again for each partition of its parent.
-    if (ConstraintOf(ConstraintOf(key->conoid).conparentid).conrelid != batch.relation) {
+    if (ConstraintOf(ConstraintOf(key->conoid).conparentid).conrelid != batch.owner) {
       keys = lappend(keys, key);
     }
   }
@@ -303,12 +372,8 @@ void CheckBatch(CheckedRows& batch, int64 position, bool remote) {
     const Size bytes = sizeof(int64) * static_cast<Size>(list_length(rows));
     void* passed = batch.passed == nullptr ? MemoryContextAlloc(TopTransactionContext, bytes)
                                            : repalloc(batch.passed, bytes);
-    batch = {batch.relation,
-             batch.trigger_depth,
-             GetCurrentSubTransactionId(),
-             position,
-             end,
-             static_cast<int64*>(passed)};
+    batch = {batch.owner, batch.trigger_depth,        GetCurrentSubTransactionId(), position,
+             end,         static_cast<int64*>(passed)};
     for (const Child* row : Each<Child>(rows)) {
       if (row->unchecked_keys == 0) {
         batch.passed[batch.count++] = row->position;
@@ -318,23 +383,10 @@ void CheckBatch(CheckedRows& batch, int64 position, bool remote) {
   table_close(relation, NoLock);
 }
 
-CheckedRows& CheckedRowsOf(Oid relation) {
-  const int depth = DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0));
-  for (CheckedRows* batch : Each<CheckedRows>(g_checked_rows)) {
-    if (batch->relation == relation && batch->trigger_depth == depth) {
-      return *batch;
-    }
-  }
-  InContext(TopTransactionContext, [&] {
-    g_checked_rows = lcons(&(*New<CheckedRows>() = {relation, depth}), g_checked_rows);
-  });
-  return *static_cast<CheckedRows*>(linitial(g_checked_rows));
-}
-
 }  // namespace
 
 bool HasLockedParents(Oid relation, const ItemPointerData& row) {
-  CheckedRows& batch = CheckedRowsOf(relation);
+  CheckedRows& batch = LatestBatch<CheckedRows>(g_checked_rows, relation);
   if (!SubTransactionIsActive(batch.subtransaction)) {
     batch.end = batch.count = 0;
   }
@@ -347,19 +399,21 @@ bool HasLockedParents(Oid relation, const ItemPointerData& row) {
   return std::binary_search(batch.passed, batch.passed + batch.count, position);
 }
 
-bool HasPlainEquality(Relation child, Relation parent, const ForeignKeyCacheInfo& key) {
-  for (int i = 0; i < key.nkeys; ++i) {
-    const FormData_pg_attribute* own = TupleDescAttr(child->rd_att, key.conkey[i] - 1);
-    const FormData_pg_attribute* other = TupleDescAttr(parent->rd_att, key.confkey[i] - 1);
-    const Oid family = HashFamily(own->atttypid);
-    if (!OidIsValid(family) || family != HashFamily(other->atttypid) ||
-        !op_in_opfamily(key.conpfeqop[i], family) ||
-        Max(own->attcollation, other->attcollation) >= FirstNormalObjectId ||
-        !OidIsValid(get_array_type(getBaseType(own->atttypid)))) {
-      return false;
-    }
+void LockParentsOfHeapRows(const TriggerData& call, const List* writes) {
+  const ForeignKeyCacheInfo* key = FindForeignKey(call.tg_relation, *call.tg_trigger);
+  if (key == nullptr || list_length(writes) < 2) {
+    return;
   }
-  return true;
+  List* rows = NIL;
+  for (const HeapWrite* write : Each<HeapWrite>(writes)) {
+    rows = lappend(rows, &(*New<Child>() = {kNoKeptRow, write->new_row,
+                                            write->replaces_own ? nullptr : write->old_row, 1}));
+  }
+  ParentLookup(call.tg_relation, *key).Run(rows);
+  for (int i = 0; i < list_length(rows); ++i) {
+    static_cast<HeapWrite*>(list_nth(writes, i))->settled =
+        static_cast<Child*>(list_nth(rows, i))->unchecked_keys == 0;
+  }
 }
 
 void ForgetLockedParents() {

@@ -1,7 +1,9 @@
 #include "extension/sharding/table/removed_keys.h"
 
+#include "extension/sharding/coordinator.h"
 #include "extension/sharding/table/access_method.h"
-#include "extension/sharding/table/parent_locks.h"
+#include "extension/sharding/table/foreign_keys.h"
+#include "extension/sharding/table/heap_writes.h"
 #include "extension/sharding/table/pruning.h"
 #include "extension/sharding/table/rows.h"
 #include "extension/sharding/table/table_requests.h"
@@ -29,7 +31,7 @@ constexpr int kMostRemovedKeys = 256;
 
 // The latest batch of a trigger.
 struct RemovedKeys {
-  Oid trigger = InvalidOid;
+  Oid owner = InvalidOid;
   int trigger_depth = 0;
   int64 searched = 0;                                 // up to this position among the kept rows
   std::array<int64, kMostRemovedKeys> old_rows = {};  // positions
@@ -39,19 +41,6 @@ struct RemovedKeys {
 };
 
 List* g_removed_keys = NIL;
-
-RemovedKeys& RemovedKeysOf(Oid trigger) {
-  const int depth = DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0));
-  for (RemovedKeys* batch : Each<RemovedKeys>(g_removed_keys)) {
-    if (batch->trigger == trigger && batch->trigger_depth == depth) {
-      return *batch;
-    }
-  }
-  InContext(TopTransactionContext, [&] {
-    g_removed_keys = lcons(&(*New<RemovedKeys>() = {trigger, depth}), g_removed_keys);
-  });
-  return *static_cast<RemovedKeys*>(linitial(g_removed_keys));
-}
 
 bool HasNoAction(const Trigger& trigger) {
   return trigger.tgfoid == F_RI_FKEY_NOACTION_DEL || trigger.tgfoid == F_RI_FKEY_NOACTION_UPD;
@@ -103,11 +92,8 @@ class ChildQuery {
         child_(table_open(trigger_.tgconstrrelid,
                           ChangesChildren(trigger_) ? RowExclusiveLock : RowShareLock)),
         columns_(CreateTupleDescCopy(parent_->rd_att)),
-        codec_(columns_) {
-    for (const ForeignKeyCacheInfo* key : Each<ForeignKeyCacheInfo>(RelationGetFKeyList(child_))) {
-      key_ = key->conoid == trigger_.tgconstraint ? Copy(key) : key_;
-    }
-  }
+        codec_(columns_),
+        key_(FindForeignKey(child_, trigger_)) {}
 
   void Run(RemovedKeys& batch, int64 old_row) {
     batch.count = 0;
@@ -118,6 +104,29 @@ class ChildQuery {
     if (list_length(keys_) >= kFewestRemovedKeys && Settle()) {
       batch.settled_in = GetCurrentSubTransactionId();
       batch.settled_by = GetCurrentCommandId(false);
+    }
+    table_close(child_, NoLock);
+  }
+
+  // For a parent that is an ordinary table.
+  void Run(const List* writes) {
+    // Its pages do not tell of the statement's other writes, whose triggers may come first.
+    acts_early_ = static_cast<HeapWrite*>(linitial(writes))->command >= Preloaded().unmixed_since &&
+                  !parent_->rd_rel->relhassubclass && !has_superclass(parent_->rd_id) &&
+                  ActsEarly();
+    for (int next = 0; key_ != nullptr && next < list_length(writes);) {
+      List* removals = keys_ = NIL;
+      for (; next < list_length(writes) && list_length(keys_) < kMostRemovedKeys; ++next) {
+        if (auto* write = static_cast<HeapWrite*>(list_nth(writes, next));
+            write->new_row == nullptr || !AgreeIn(key_->nkeys, write->old_row, write->new_row)) {
+          removals = lappend(removals, write);
+          keys_ = lappend(keys_, write->old_row);
+        }
+      }
+      const bool settled = list_length(keys_) >= kFewestRemovedKeys && Settle();
+      for (HeapWrite* write : Each<HeapWrite>(removals)) {
+        write->settled = settled;
+      }
     }
     table_close(child_, NoLock);
   }
@@ -185,6 +194,23 @@ class ChildQuery {
     return quote_identifier(NameStr(TupleDescAttr(child_->rd_att, number - 1)->attname));
   }
 
+  // The groups take no array of a user's type.
+  const char* Alternatives(int place, const ArrayBuildState& keys) {
+    const int number = key_->conkey[place];
+    StringInfo text = makeStringInfo();
+    for (int i = 0; i < keys.nelems; ++i) {
+      if (!keys.dnulls[i]) {
+        types_[parameters_] = keys.element_type;
+        values_[parameters_++] = keys.dvalues[i];
+        appendStringInfoString(text, text->len == 0 ? "" : " OR ");
+        generate_operator_clause(text, psprintf("$%d", parameters_), keys.element_type,
+                                 key_->conpfeqop[place], psprintf("c.%s", ChildColumn(number)),
+                                 TupleDescAttr(child_->rd_att, number - 1)->atttypid);
+      }
+    }
+    return text->len == 0 ? "false" : psprintf("(%s)", text->data);
+  }
+
   // That the key's column has the value of one of these rows.
   const char* OneOf(int place, const List* rows) {
     const int index = key_->confkey[place] - 1;
@@ -198,6 +224,9 @@ class ChildQuery {
       }
       last = row;
     }
+    if (EqualityOf(child_, parent_, *key_, place) != KeyEquality::kBuiltIn) {
+      return Alternatives(place, *array);
+    }
     const bool one = array->nelems == 1 && !array->dnulls[0];
     types_[parameters_] = one ? type : get_array_type(type);
     values_[parameters_++] = one ? array->dvalues[0] : makeArrayResult(array, CurrentMemoryContext);
@@ -207,6 +236,7 @@ class ChildQuery {
 
   // Keys that differ only in the last column share a branch. The first condition chooses chunks.
   const char* Condition(int distribution_key) {
+    parameters_ = 0;
     types_ = NewArray<Oid>((list_length(keys_) + 1) * key_->nkeys);
     values_ = NewArray<Datum>((list_length(keys_) + 1) * key_->nkeys);
     StringInfo text = makeStringInfo();
@@ -262,7 +292,7 @@ class ChildQuery {
     const std::optional<Table> table =
         partitioned ? DistributionOfParent(child_->rd_id) : FindTable(child_->rd_id);
     // With an ordinary child, only NO ACTION asks a group: for another parent with the key.
-    if ((!table && !HasNoAction(trigger_)) || !HasPlainEquality(child_, parent_, *key_)) {
+    if ((!table && !HasNoAction(trigger_)) || !HasKnownEquality(child_, parent_, *key_)) {
       return false;
     }
     const char* name =
@@ -308,7 +338,7 @@ class ChildQuery {
   Relation child_;
   TupleDesc columns_;
   RowCodec codec_;
-  const ForeignKeyCacheInfo* key_ = nullptr;
+  const ForeignKeyCacheInfo* key_;
   List* keys_ = NIL;  // the parent's old rows
   std::optional<bool> acts_early_;
   Oid* types_ = nullptr;
@@ -330,10 +360,12 @@ bool MayHaveNewChildren(const Trigger& trigger, CommandId since) {
 }  // namespace
 
 bool SettleRemovedKey(const TriggerData* call) {
-  if (!IsDistributed(call->tg_relation) || !call->tg_trigger->tgisinternal) {
-    return false;
+  if (!IsDistributed(call->tg_relation)) {
+    const CommandId settled_by = SettleHeapWrite(
+        *call, [](const TriggerData& first, const List* writes) { ChildQuery(first).Run(writes); });
+    return settled_by != InvalidCommandId && !MayHaveNewChildren(*call->tg_trigger, settled_by);
   }
-  RemovedKeys& batch = RemovedKeysOf(call->tg_trigger->tgoid);
+  RemovedKeys& batch = LatestBatch<RemovedKeys>(g_removed_keys, call->tg_trigger->tgoid);
   const int64 old_row = PositionOf(call->tg_trigslot->tts_tid);
   const auto in_batch = [&] {
     return std::count(batch.old_rows.begin(), batch.old_rows.begin() + batch.count, old_row) > 0;

@@ -5,11 +5,12 @@
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/snapshot.h"
 #include "extension/sharding/shard/numbered_rows.h"
+#include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/copy_state.h"
 #include "extension/sharding/table/ddl.h"
+#include "extension/sharding/table/foreign_keys.h"
 #include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/parent_locks.h"
-#include "extension/sharding/table/removed_keys.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/table_requests.h"
 #include "extension/sharding/table/write_history.h"
@@ -82,34 +83,38 @@ class TableWriter : TableRequests {
     AfterUpsert(row, {group, GetTid(&reply), GetBytes(&reply)});
   }
 
-  Size UpsertAhead(std::span<UpsertedRow> rows, int lock, bool shares_table) {
-    const List* arbiters = rows[0].target->ri_onConflictArbiterIndexes;
+  // The rows may be of this table's sibling partitions too.
+  Size UpsertAhead(std::span<UpsertedRow> rows, bool shares_table) {
     const int group = GroupOf(rows[0].row);
     if (!TakesBatches(group)) {
       // Release 0.2.0 wants an arbiter, and takes all indexes if it has none of that name.
+      const List* arbiters = rows[0].target->ri_onConflictArbiterIndexes;
       Upsert(rows[0], arbiters != NIL ? arbiters : list_make1_oid(InvalidOid));
       return 1;
     }
     Size count = 0;
-    for (; count < rows.size() && rows[count].target == rows[0].target &&
-           GroupOf(rows[count].row) == group;
-         ++count) {
-      StringInfo out = Begin(Op::kUpsertAndLock, group);
-      Put(out, lock);
-      PutUpsert(out, rows[count].row, arbiters);
+    for (const UpsertedRow& row : rows) {
+      TableWriter& writer = WriterOf(row);
+      if (writer.GroupOf(row.row) != group) {
+        break;
+      }
+      StringInfo out = writer.Begin(Op::kUpsertAndLock, group);
+      Put(out, row.lock);
+      writer.PutUpsert(out, row.row, row.target->ri_onConflictArbiterIndexes);
+      ++count;
     }
     StringInfoData reply = Call(group);
     auto* locked = NewArray<std::string_view>(static_cast<int>(count));
     for (Size i = 0; i < count; ++i) {
       RowVersion found = {group, GetTid(&reply), GetBytes(&reply),
-                          Get<bool>(&reply) && !shares_table ? lock : kNoRowLock, command_};
+                          Get<bool>(&reply) && !shares_table ? rows[i].lock : kNoRowLock, command_};
       if (const bool own = Get<bool>(&reply); found.lock != kNoRowLock) {
         found.origin = own ? RowOrigin::kOwn : RowOrigin::kOther;
       }
       locked[i] = found.lock == kNoRowLock ? std::string_view() : found.row;
       // A second conflict with one row depends on what the first does with it.
       if (locked[i].empty() || std::count(locked, locked + i, found.row) == 0) {
-        AfterUpsert(rows[i], found);
+        WriterOf(rows[i]).AfterUpsert(rows[i], found);
       }
     }
     return count;
@@ -221,6 +226,17 @@ class TableWriter : TableRequests {
   }
 
  private:
+  TableWriter& WriterOf(const UpsertedRow& row) {
+    TableWriter* writer = this;
+    for (Relation table = row.target->ri_RelationDesc; writer->relation_ != table;
+         writer = writer->sibling_) {
+      if (writer->sibling_ == nullptr) {
+        writer->sibling_ = new (palloc(sizeof(TableWriter))) TableWriter(table, command_);
+      }
+    }
+    return *writer;
+  }
+
   void PutRowOrNull(StringInfo out, TupleTableSlot* row) {
     row == nullptr ? PutBytes(out, {}) : codec_.WriteSized(out, row);
   }
@@ -288,6 +304,8 @@ class TableWriter : TableRequests {
     return Outcome(result, {*tid, InvalidTransactionId, Get<CommandId>(reply), Get<bool>(reply)},
                    failure);
   }
+
+  TableWriter* sibling_ = nullptr;
 };
 
 // The executor calls in the memory of the whole query.
@@ -426,10 +444,10 @@ void SetRowCallbacks(TableAmRoutine& routine) {
   };
 }
 
-Size UpsertAhead(CommandId command, int lock, bool shares_table, std::span<UpsertedRow> rows) {
+Size UpsertAhead(CommandId command, bool shares_table, std::span<UpsertedRow> rows) {
   Size count = 0;
   WithWriter(rows[0].target->ri_RelationDesc, command,
-             [&](TableWriter& writer) { count = writer.UpsertAhead(rows, lock, shares_table); });
+             [&](TableWriter& writer) { count = writer.UpsertAhead(rows, shares_table); });
   return count;
 }
 
@@ -441,13 +459,27 @@ void FlushInserts() {
   Exchange(Writers());
 }
 
+void FlushWritesOf(const EState* executor) {
+  const auto any_distributed = [](const List* targets) {
+    bool any = false;
+    for (const ResultRelInfo* target : Each<ResultRelInfo>(targets)) {
+      any = any || IsDistributed(target->ri_RelationDesc);
+    }
+    return any;
+  };
+  if (executor == nullptr || executor->es_opened_result_relations == NIL ||
+      any_distributed(executor->es_opened_result_relations) ||
+      any_distributed(executor->es_tuple_routing_result_relations)) {
+    FlushInserts();
+  }
+}
+
 void ResetRowState() {
   g_numbered = 0;
   g_merged = false;
-  ForgetRemovedKeys();
   ForgetExpectedUpsert();
   ForgetWrites();
-  ForgetLockedParents();
+  ForgetForeignKeyBatches();
 }
 
 }  // namespace pgquorum::sharding

@@ -15,15 +15,18 @@ namespace pgquorum::sharding {
 
 void SetRowCallbacks(TableAmRoutine& routine);
 
-// Sends the leading rows that belong to one table and group, so that locks are taken in the
-// statement's order. Returns their number. `lock` is for the conflicting rows, which another part
-// of the statement may change if it `shares_table`. The first row's outcome is always known.
-Size UpsertAhead(CommandId command, int lock, bool shares_table, std::span<UpsertedRow> rows);
+// Sends the leading rows that belong to one group, so that locks are taken in the statement's
+// order. Returns their number. Another part of the statement may change the conflicting rows if it
+// `shares_table`. The first row's outcome is always known.
+Size UpsertAhead(CommandId command, bool shares_table, std::span<UpsertedRow> rows);
 // The transaction runs a MERGE.
 void NoteMerge();
 
 // Sends the writes that are still queued. Call it before a statement ends.
 void FlushInserts();
+// The same, unless this executor has written only ordinary tables, as that of an audit trigger does
+// between the rows of a batch. It may be null.
+void FlushWritesOf(const EState* executor);
 void ResetRowState();
 
 }  // namespace pgquorum::sharding

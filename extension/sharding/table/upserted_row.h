@@ -1,7 +1,7 @@
 // Hands the outcome of an upsert that was sent ahead (plan/upsert_node.h) to the access method.
 #pragma once
 
-#include "extension/sharding/nodes.h"
+#include "extension/sharding/protocol.h"
 
 #include <optional>
 
@@ -12,6 +12,7 @@ struct UpsertedRow {
 
   ResultRelInfo* target = nullptr;
   TupleTableSlot* row = nullptr;
+  int lock = kNoRowLock;  // for the row that it conflicts with
   Outcome outcome = Outcome::kUnknown;
   ItemPointerData kept = {};  // the new row, or the one that it conflicts with
 };

@@ -1,5 +1,5 @@
 """Twin tables of tenants, on shard groups that count their requests."""
-from .sharding import AdminSession, Sharded
+from .sharding import AdminSession, Session, Sharded
 from .twins import Twins
 
 TICKETS = """
@@ -12,6 +12,14 @@ CREATE TABLE notes (tenant int, id int, hidden bool DEFAULT false, FOREIGN KEY (
 INSERT INTO notes SELECT tenant, id, id % 4 = 0 FROM tickets WHERE id % 2 = 0 AND id < 100;
 CREATE FUNCTION never() RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RAISE 'called'; END$$;
 """
+KINDS = "CREATE TABLE kinds (id int PRIMARY KEY, n int); INSERT INTO kinds SELECT i, i FROM generate_series(1, 200) i;"
+EVENTS = """
+CREATE TABLE events (tenant int, day int, n int, PRIMARY KEY (tenant, day)) PARTITION BY RANGE (day);
+CREATE TABLE early PARTITION OF events FOR VALUES FROM (0) TO (100);
+CREATE TABLE late (gone int, n int, day int NOT NULL, tenant int NOT NULL) PARTITION BY HASH (day); ALTER TABLE late DROP gone;
+CREATE TABLE even PARTITION OF late FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+ALTER TABLE events ATTACH PARTITION late FOR VALUES FROM (100) TO (2000);
+INSERT INTO events SELECT tenant, id, id FROM tickets WHERE id < 200;"""
 
 
 def tickets(cluster, name, more="", **keys):
@@ -32,6 +40,33 @@ def requests(cluster, twins, statement):
     count = logged() - before
     assert count > 0
     return count
+
+
+def in_batches(cluster, twins, *statements):
+    """Each has a hundred rows or more."""
+    counts = {statement: requests(cluster, twins, statement) for statement in statements}
+    assert max(counts.values()) < 80, counts
+
+
+def second_sessions(cluster, name):
+    return [Session(cluster, user=name, options=f"-c search_path={name}_{kind}") for kind in ("plain", "spread")]
+
+
+def same_error(twins, statement, sqlstate):
+    twins.script(f"{statement} -- {sqlstate}")
+    details = [session.error.diag.message_detail for session in (twins.plain, twins.spread)]
+    assert details[0] == details[1], details
+
+
+def same_locks(cluster, twins, statement, *sources):
+    """Each source is a query without its first word."""
+    free = []
+    for holder, other in zip((twins.plain, twins.spread), second_sessions(cluster, twins.plain("SELECT user")[0][0])):
+        holder(f"BEGIN; {statement}")
+        free.append([sorted(other(f"SELECT {rows} FOR {mode} SKIP LOCKED"))
+                     for mode in ("KEY SHARE", "UPDATE") for rows in sources])
+        holder("ROLLBACK")
+    assert free[0] == free[1], statement
 
 
 def logging_groups(test):

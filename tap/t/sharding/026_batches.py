@@ -6,31 +6,14 @@ import random
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sharding import AdminSession, Session, await_lock_waits, in_background
-from pgquorum_tap.tenants import logging_groups, requests, rows_sent, tickets
+from pgquorum_tap.tenants import (EVENTS, KINDS, in_batches, logging_groups, rows_sent, same_error, same_locks,
+                                  second_sessions, tickets)
 from pgquorum_tap.twins import SCHEMA, Statements, random_twins
 
-KINDS = "CREATE TABLE kinds (id int PRIMARY KEY, n int); INSERT INTO kinds SELECT i, i FROM generate_series(1, 200) i;"
-EVENTS = """
-CREATE TABLE events (tenant int, day int, n int, PRIMARY KEY (tenant, day)) PARTITION BY RANGE (day);
-CREATE TABLE early PARTITION OF events FOR VALUES FROM (0) TO (100);
-CREATE TABLE late (gone int, n int, day int NOT NULL, tenant int NOT NULL) PARTITION BY HASH (day); ALTER TABLE late DROP gone;
-CREATE TABLE even PARTITION OF late FOR VALUES WITH (MODULUS 1, REMAINDER 0);
-ALTER TABLE events ATTACH PARTITION late FOR VALUES FROM (100) TO (2000);
-INSERT INTO events SELECT tenant, id, id FROM tickets WHERE id < 200;"""
 MERGE = """MERGE INTO tickets t USING (SELECT 1 tenant, generate_series({}) id) s ON (t.tenant, t.id) = (s.tenant, s.id)
            WHEN MATCHED AND s.id % 4 = 0 THEN DO NOTHING WHEN MATCHED AND s.id % 4 = 1 THEN DELETE
            WHEN MATCHED THEN UPDATE SET votes = votes + 1, id = t.id + t.id % 2 * 1000
            WHEN NOT MATCHED THEN INSERT VALUES (1, s.id)""".format
-
-
-def in_batches(cluster, twins, *statements):
-    """Each has a hundred rows or more."""
-    counts = {statement: requests(cluster, twins, statement) for statement in statements}
-    assert max(counts.values()) < 80, counts
-
-
-def second_sessions(cluster, name):
-    return [Session(cluster, user=name, options=f"-c search_path={name}_{kind}") for kind in ("plain", "spread")]
 
 
 def joins_lock_and_change_in_batches(test, cluster):
@@ -67,13 +50,7 @@ def only_postgresqls_locks_are_taken(test, cluster):
                       "SELECT FROM kinds WHERE id < 9 FOR UPDATE",
                       "UPDATE tickets SET id = id + id % 2 * 1000 WHERE id < 20",
                       "UPDATE notes SET id = id + id % 4 WHERE id < 30", "UPDATE events SET day = day + day % 2 * 500"):
-        free = []
-        for holder, other in pairs:
-            holder(f"BEGIN; {statement}")
-            free.append([sorted(other(f"SELECT {rows} FOR {mode} SKIP LOCKED")) for mode in ("KEY SHARE", "UPDATE")
-                         for rows in ("id FROM tickets WHERE tenant = 1", "id FROM kinds", "tenant, day FROM events")])
-            holder("ROLLBACK")
-        assert free[0] == free[1], statement
+        same_locks(cluster, twins, statement, "id FROM tickets WHERE tenant = 1", "id FROM kinds", "tenant, day FROM events")
 
     # While a statement waits for a row, it holds no later one.
     def waits():
@@ -131,8 +108,7 @@ def foreign_keys_act_in_batches(test, cluster):
                "INSERT INTO notes VALUES (1, 1); UPDATE notes SET hidden = true", "DELETE FROM tickets WHERE id > 270",
                "SET transaction_isolation = 'repeatable read'; DELETE FROM tickets WHERE tenant = 2 AND id > 100")
     for statement in ("DELETE FROM tickets WHERE tenant = 3 AND id > 97", "UPDATE notes SET id = id + 2 WHERE tenant = 1"):
-        twins.script(f"{statement} -- 23503")
-        assert twins.plain.error.diag.message_detail == twins.spread.error.diag.message_detail
+        same_error(twins, statement, "23503")
     for session, other in zip((twins.plain, twins.spread), second_sessions(cluster, "pruner")):
         for child, sqlstate in (("notes VALUES (3, 150)", "23503"), ("replies VALUES (4, 150)", "40001")):
             session("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM tickets LIMIT 1")

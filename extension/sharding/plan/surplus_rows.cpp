@@ -1,0 +1,163 @@
+#include "extension/sharding/plan/surplus_rows.h"
+
+#include "extension/sharding/plan/lookup_node.h"
+#include "extension/sharding/plan/scan_node.h"
+#include "extension/sharding/plan/scan_plan.h"
+
+extern "C" {
+#include "optimizer/optimizer.h"
+}
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+namespace pgquorum::sharding {
+namespace {
+
+bool DependsOnRow(Node* expression) {
+  return AnyInTree(expression, 0, [](Node* node, int) {
+    return IsA(node, Var) || IsA(node, Aggref) || IsA(node, CaseTestExpr) ||
+           (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_EXTERN);
+  });
+}
+
+bool IsComparison(std::string_view name) {
+  return name.find_first_not_of("<=>") == name.npos;
+}
+
+// A comparison, or a test against one pattern. Few of them are marked as leakproof.
+bool IsBuiltInTest(const OpExpr* call) {
+  return call->opno < FirstGenbkiObjectId && call->opresulttype == BOOLOID &&
+         (IsComparison(get_opname(call->opno)) || !DependsOnRow(AsNode(llast(call->args))));
+}
+
+bool IsSimpleAggregate(const Aggref* call) {
+  static constexpr auto kNames =
+      std::to_array<std::string_view>({"count", "min", "max", "sum", "avg", "bool_and", "bool_or"});
+  return call->aggfnoid < FirstGenbkiObjectId &&
+         std::ranges::find(kNames, get_func_name(call->aggfnoid)) != kNames.end();
+}
+
+// Apart from its arguments. A leakproof function fails for no value.
+bool NodeMayRaise(Node* node, int /*depth*/) {
+  switch (nodeTag(node)) {
+    case T_Query:
+      return DependsOnRow(castNode(Query, node)->limitCount) ||
+             DependsOnRow(castNode(Query, node)->limitOffset);
+    case T_List:
+    case T_TargetEntry:
+    case T_FromExpr:
+    case T_JoinExpr:
+    case T_RangeTblRef:
+    case T_SortGroupClause:
+    case T_Var:
+    case T_Const:
+    case T_Param:
+    case T_SQLValueFunction:
+    case T_BoolExpr:
+    case T_RelabelType:
+    case T_NullTest:
+    case T_BooleanTest:
+    case T_CaseExpr:
+    case T_CaseTestExpr:
+    case T_CoalesceExpr:
+    case T_RowExpr:
+      return false;
+    case T_Aggref:
+      return !IsSimpleAggregate(castNode(Aggref, node));
+    case T_OpExpr:
+    case T_FuncExpr:
+    case T_DistinctExpr:
+    case T_ScalarArrayOpExpr:
+    case T_RowCompareExpr:
+      return !(IsA(node, OpExpr) && IsBuiltInTest(castNode(OpExpr, node))) &&
+             check_functions_in_node(
+                 node,
+                 [](Oid function, void* call) {
+                   return !get_func_leakproof(function) &&
+                          (function >= FirstGenbkiObjectId || DependsOnRow(AsNode(call)));
+                 },
+                 node);
+    default:
+      return true;
+  }
+}
+
+bool JoinAllowsSurplusRows(Plan* join, List* clauses, bool anew) {
+  return !MayRaise(list_make2(clauses, reinterpret_cast<Join*>(join)->joinqual)) &&
+         AllowsSurplusRows(outerPlan(join), anew) &&
+         AllowsSurplusRows(innerPlan(join), anew || IsA(join, NestLoop));
+}
+
+bool ScanAllowsSurplusRows(const ScanPlan& scan, bool anew) {
+  return scan.spec.lock == kNoRowLock && !scan.spec.writes &&
+         !(anew && (scan.spec.may_raise || scan.inputs != NIL ||
+                    MayRaise(list_make3(scan.parameters, scan.route, scan.recheck))));
+}
+
+}  // namespace
+
+bool MayRaise(void* tree) {
+  return AnyInTree(tree, 0, NodeMayRaise) || contain_volatile_functions(AsNode(tree));
+}
+
+bool AllowsSurplusRuns(Plan* scan) {
+  return ScanAllowsSurplusRows(ScanPlan::From(castNode(CustomScan, scan)), true);
+}
+
+bool AllowsSurplusRows(Plan* plan, bool anew) {
+  check_stack_depth();
+  if ((anew && plan->initPlan != NIL) || MayRaise(list_make2(plan->targetlist, plan->qual))) {
+    return false;
+  }
+  switch (nodeTag(plan)) {
+    case T_SeqScan:
+      return true;
+    case T_IndexScan:
+      return !anew || !MayRaise(castNode(IndexScan, plan)->indexqualorig);
+    case T_IndexOnlyScan:
+      return !anew || !MayRaise(castNode(IndexOnlyScan, plan)->indexqual);
+    case T_BitmapHeapScan:
+      return !anew || !MayRaise(castNode(BitmapHeapScan, plan)->bitmapqualorig);
+    case T_ValuesScan:
+      return !MayRaise(castNode(ValuesScan, plan)->values_lists);
+    // These three have all their rows before they return the first.
+    case T_FunctionScan:
+      return !anew;
+    case T_Sort:
+    case T_Hash:
+      return !anew || AllowsSurplusRows(outerPlan(plan), anew);
+    case T_Agg:
+    case T_Material:
+    case T_Memoize:
+    case T_Unique:
+    case T_IncrementalSort:
+      return AllowsSurplusRows(outerPlan(plan), anew);
+    case T_Limit:
+      return !(anew && DependsOnRow(AsNode(list_make2(castNode(Limit, plan)->limitCount,
+                                                      castNode(Limit, plan)->limitOffset)))) &&
+             AllowsSurplusRows(outerPlan(plan), anew);
+    case T_SubqueryScan:
+      return AllowsSurplusRows(castNode(SubqueryScan, plan)->subplan, anew);
+    case T_NestLoop:
+      return JoinAllowsSurplusRows(plan, NIL, anew);
+    case T_HashJoin:
+      return JoinAllowsSurplusRows(plan, castNode(HashJoin, plan)->hashclauses, anew);
+    case T_MergeJoin:
+      return JoinAllowsSurplusRows(plan, castNode(MergeJoin, plan)->mergeclauses, anew);
+    case T_CustomScan:
+      return IsDistributedScan(plan)
+                 ? ScanAllowsSurplusRows(ScanPlan::From(castNode(CustomScan, plan)), anew)
+                 : castNode(CustomScan, plan)->methods == LookupNodeMethods() &&
+                       AllowsSurplusRows(outerPlan(plan), anew);
+    default:
+      bool allows = BranchesOf(plan) != NIL;
+      for (Plan* branch : Each<Plan>(BranchesOf(plan))) {
+        allows = allows && AllowsSurplusRows(branch, true);
+      }
+      return allows;
+  }
+}
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,20 @@
+// Below a LIMIT or a cursor, a batch may hold rows that the executor will never ask for. Reading
+// them must raise no error, take no lock, draw no value, and come to an end.
+#pragma once
+
+#include "extension/sharding/nodes.h"
+
+extern "C" {
+#include "nodes/plannodes.h"
+}
+
+namespace pgquorum::sharding {
+
+// Of a query or expression: whether it may fail for some rows, or is volatile.
+bool MayRaise(void* tree);
+// Whether nobody can tell that more of its rows are read. `anew`: or that it runs more often.
+bool AllowsSurplusRows(Plan* plan, bool anew);
+// The same for further runs of a Distributed Scan at the groups alone.
+bool AllowsSurplusRuns(Plan* scan);
+
+}  // namespace pgquorum::sharding
