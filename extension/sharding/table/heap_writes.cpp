@@ -155,8 +155,8 @@ class HeapSearch {
   bool AddWritesOf(BlockNumber block) {
     List* found = NIL;
     WithPage(block, [&](Page page) {
-      for (OffsetNumber offset = FirstOffsetNumber; offset <= PageGetMaxOffsetNumber(page);
-           ++offset) {
+      const auto last = static_cast<OffsetNumber>(PageGetMaxOffsetNumber(page));
+      for (OffsetNumber offset = FirstOffsetNumber; offset <= last; ++offset) {
         if (const CommandId command = WriterOf(page, block, offset);
             begin_ <= command && command < end_) {
           const ItemPointerData tid = {
