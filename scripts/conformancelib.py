@@ -42,7 +42,9 @@ These rows are `partly`:
 | RAC-47 | recovery in threads | replay takes PostgreSQL's locks, which no thread may | the same setting: pages at once |
 | FEAT-12, SYS-40 | block change tracking for a repository | pgBackRest reads changed files | backup files, PostgreSQL 17 |
 | OBI-02 | `METRICS_DB_PASSWORD` | the stack takes passwords from files | the secret `metrics_password` |
-| SYS-63 | a test with TimescaleDB | Debian has no package of it | |
+| SYS-63, TGT-36, FLOW-11, FEAT-21 | a test with TimescaleDB | Debian has no package of it | |
+| SYS-38 | DDL in a publication | PostgreSQL's subscribers cannot apply it | multi-master replication |
+| LB-11 | a test with two Pgpool-II servers | the test starts one | a router on each node |
 | TGT-22 | a failover that no client notices | an open transaction dies with its instance | retry it |
 | BEN-08 | a success rate of 99.9 % | ten takeovers cannot show it | |
 
@@ -54,6 +56,7 @@ A title gives the required spelling of a statement, setting, view, command, metr
 - A statement that PostgreSQL cannot parse works when the router and the `pgquorum` program take it as typed. On the server's
   own port it needs `system.execute()`.
 - A call or object of the programming examples is at best equivalent: a function, view, command or class stands for it.
+- So is a set-up in which pgquorum takes the place of a named program, such as Litestream or Patroni.
 
 A test is `file::function`: the Python function of a TAP file, or `Suite.Name` of a GoogleTest. A pg_regress file has no
 functions, so it is followed by the SQL object that it exercises. Its tier follows: *check* runs in `make check`, and *long* only
