@@ -3,7 +3,7 @@
 
 Both run on loopback with the same clients, and acknowledge a commit only when a standby has flushed it. pgquorum has its default
 timing, and Patroni the shortest that its manual allows. A lost machine is a SIGSTOP of all its processes: a kill would close
-their sockets, which pgquorum notices at once.
+their sockets, which pgquorum notices at once. Patroni uses its built-in Raft, not etcd.
 
 Exit code 1 if pgquorum is the slower one, or an acknowledged row is missing.
 """
