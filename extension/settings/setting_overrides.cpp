@@ -1,5 +1,5 @@
 // Keeps the parameters that failover depends on at their required values, wherever the
-// configuration sets them (docs/operate/configuration.md).
+// configuration sets them (docs/reference/parameters.md).
 //
 // Each gets a check hook that replaces the value before PostgreSQL applies it. A source of higher
 // priority would not do: the worker changes some of them by reloads, and a parameter that needs a

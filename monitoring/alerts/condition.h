@@ -1,4 +1,4 @@
-// The condition of an alert rule (docs/monitor/alerts.md):
+// The condition of an alert rule (docs/reference/alerts.md):
 //
 //   condition   = conjunction { OR conjunction }
 //   conjunction = factor { AND factor }
