@@ -60,6 +60,23 @@ bool DrainsOuterSide(Plan* plan, bool drained) {
   }
 }
 
+void AddInitPlanResults(Plan* plan, Bitmapset*& parameters) {
+  if (plan == nullptr) {
+    return;
+  }
+  check_stack_depth();
+  for (const SubPlan* init : Each<SubPlan>(plan->initPlan)) {
+    for (int i = 0; i < list_length(init->setParam); ++i) {
+      parameters = bms_add_member(parameters, list_nth_int(init->setParam, i));
+    }
+  }
+  Plan* first = IsA(plan, SubqueryScan) ? castNode(SubqueryScan, plan)->subplan : outerPlan(plan);
+  for (Plan* child :
+       Each<Plan>(list_concat(list_make2(first, innerPlan(plan)), BranchesOf(plan)))) {
+    AddInitPlanResults(child, parameters);
+  }
+}
+
 class ReadAheadPlanner {
  public:
   ReadAheadPlanner(PlannedStmt* statement, const ReadAheadSpec& spec)
@@ -68,6 +85,9 @@ class ReadAheadPlanner {
         spec_(spec) {}
 
   void Run() {
+    for (Plan* tree : Each<Plan>(statement_->subplans == NIL ? NIL : trees_)) {
+      AddInitPlanResults(tree, init_results_);
+    }
     for (Plan* tree : Each<Plan>(trees_)) {
       Visit(tree, tree == statement_->planTree);
     }
@@ -143,7 +163,9 @@ class ReadAheadPlanner {
     }
     ReadAheadSpec spec = spec_;
     spec.drained = drained;
-    spec.allows_surplus = AllowsSurplusRows(outerPlan(join), false);
+    // An InitPlan runs at the first use of its result, which could be for a surplus row.
+    spec.allows_surplus = !bms_overlap(join->join.plan.allParam, init_results_) &&
+                          AllowsSurplusRows(outerPlan(join), false);
     for (Plan* node : Each<Plan>(inner)) {
       spec.allows_surplus =
           spec.allows_surplus && (!IsDistributedScan(node) || AllowsSurplusRuns(node));
@@ -179,6 +201,7 @@ class ReadAheadPlanner {
 
   PlannedStmt* statement_;
   List* trees_;
+  Bitmapset* init_results_ = nullptr;
   ReadAheadSpec spec_;
 };
 

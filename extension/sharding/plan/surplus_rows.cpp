@@ -32,11 +32,14 @@ bool IsBuiltInTest(const OpExpr* call) {
          (IsComparison(get_opname(call->opno)) || !DependsOnRow(AsNode(llast(call->args))));
 }
 
+// Sums of floats, intervals and money can overflow.
 bool IsSimpleAggregate(const Aggref* call) {
   static constexpr auto kNames =
-      std::to_array<std::string_view>({"count", "min", "max", "sum", "avg", "bool_and", "bool_or"});
-  return call->aggfnoid < FirstGenbkiObjectId &&
-         std::ranges::find(kNames, get_func_name(call->aggfnoid)) != kNames.end();
+      std::to_array<std::string_view>({"count", "min", "max", "bool_and", "bool_or"});
+  const std::string_view name =
+      call->aggfnoid < FirstGenbkiObjectId ? get_func_name(call->aggfnoid) : "";
+  return name == "sum" || name == "avg" ? call->aggtype == INT8OID || call->aggtype == NUMERICOID
+                                        : std::ranges::find(kNames, name) != kNames.end();
 }
 
 // Apart from its arguments. A leakproof function fails for no value.
@@ -108,7 +111,7 @@ bool AllowsSurplusRuns(Plan* scan) {
 
 bool AllowsSurplusRows(Plan* plan, bool anew) {
   check_stack_depth();
-  if ((anew && plan->initPlan != NIL) || MayRaise(list_make2(plan->targetlist, plan->qual))) {
+  if (plan->initPlan != NIL || MayRaise(list_make2(plan->targetlist, plan->qual))) {
     return false;
   }
   switch (nodeTag(plan)) {

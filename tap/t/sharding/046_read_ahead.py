@@ -37,6 +37,9 @@ def nested_loops_look_up_in_batches(test, cluster):
         SELECT * FROM picks p, LATERAL (SELECT max(id / (i - 6)) FROM tickets WHERE tenant = p.tenant) t ORDER BY i LIMIT 5
         SELECT * FROM (SELECT *, nextval('drawn') FROM picks ORDER BY i) p, {last} LIMIT 5
         SELECT nextval('drawn')
+        SELECT * FROM picks p, {last} WHERE i < 6 OR id > (SELECT i FROM picks) ORDER BY i LIMIT 5
+        SELECT * FROM picks p, LATERAL (SELECT sum(CASE WHEN tenant = 1 THEN 1e308::float8 END) FROM tickets
+                                        WHERE tenant = p.tenant) t ORDER BY i LIMIT 5
         SET enable_memoize = on""")
     same_locks(cluster, twins, f"SELECT * FROM (SELECT * FROM picks ORDER BY i FOR UPDATE) p, {last} LIMIT 5",
                "i FROM picks WHERE i < 20")
