@@ -45,6 +45,8 @@ These rows are `partly`:
 | SYS-63, TGT-36, FLOW-11, FEAT-21 | a test with TimescaleDB | Debian has no package of it | |
 | SYS-38 | DDL in a publication | PostgreSQL's subscribers cannot apply it | multi-master replication |
 | LB-11 | a test with two Pgpool-II servers | the test starts one | a router on each node |
+| PROC-23 | a test that adds a standby to a running balancer | tests start it with all nodes | the router |
+| TRB-04 | more apply workers | a standby replays in one process | the other remedies |
 | TGT-22 | a failover that no client notices | an open transaction dies with its instance | retry it |
 | BEN-08 | a success rate of 99.9 % | ten takeovers cannot show it | |
 

@@ -3,9 +3,11 @@
 import concurrent.futures
 import json
 import socket
+import ssl
+import tempfile
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.cluster import pgquorum, run
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.operating import await_rows
 
@@ -48,8 +50,10 @@ def transfers_are_counted_by_kind(_, cluster):
             cluster.sql("INSERT INTO appended VALUES (1); UPDATE appended SET n = n + 1", node=node)
         return sent("write_write") and sent("pi")
     wait_for(append_everywhere, "writers pass changed pages on")
+    unheld = modes(cluster, "node3")["Null"]
     cluster.sql("UPDATE t SET n = n + 1", node="node2")
     assert modes(cluster, "node2")["Exclusive"] >= PAGES // 2
+    wait_for(lambda: modes(cluster, "node3")["Null"] > unheld, "the reader gives its copies up")
 
 
 def a_page_that_waits_to_leave_is_protected(_, cluster):
@@ -84,6 +88,30 @@ def an_instance_without_virtual_nodes_masters_nothing(_, cluster):
     cluster.assert_intact()
 
 
+def the_interconnect_admits_only_members_by_tls(_, cluster):
+    address = cluster.nodes["node1"].host, cluster.value("SELECT port FROM system.fusion_members WHERE node_name = 'node1'")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+    def outcome():
+        """The protocol, if one was agreed, and what the instance then sends. A member would get heartbeats."""
+        version = None
+        try:
+            with context.wrap_socket(socket.create_connection(address, timeout=30)) as link:
+                version = link.version()
+                return version, link.recv(1)
+        except (ssl.SSLError, ConnectionError):
+            return version, b""
+    assert outcome() == ("TLSv1.3", b"")
+    with tempfile.TemporaryDirectory() as work:
+        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=node2", "-keyout", f"{work}/key",
+            "-out", f"{work}/certificate")
+        context.load_cert_chain(f"{work}/certificate", f"{work}/key")
+    assert outcome() == ("TLSv1.3", b"")
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    assert outcome() == (None, b"")
+
+
 def the_documented_ports_can_be_chosen(test, _):
     cluster = test.cluster(Instances, network=test.network(), settings={"pgquorum.fusion_port": 7433})
     restart_with(cluster, "node2", "fusion_port = 5000")
@@ -93,5 +121,5 @@ def the_documented_ports_can_be_chosen(test, _):
     assert cluster.sql("TABLE t", node="node2") == [(1,)]
 
 
-main(transfers_are_counted_by_kind, a_page_that_waits_to_leave_is_protected, an_instance_without_virtual_nodes_masters_nothing,
-     the_documented_ports_can_be_chosen, shared=with_a_table)
+main(transfers_are_counted_by_kind, a_page_that_waits_to_leave_is_protected, the_interconnect_admits_only_members_by_tls,
+     an_instance_without_virtual_nodes_masters_nothing, the_documented_ports_can_be_chosen, shared=with_a_table)

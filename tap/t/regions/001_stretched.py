@@ -25,7 +25,11 @@ def five_nodes(test):
 
 def the_regions_are_shown(_, cluster):
     home, other = sides(cluster)
-    shown = json.loads(pgquorum("geo-replication-status", "--json", "--url", cluster.node_url("node3")).stdout)
+
+    def status():
+        return json.loads(pgquorum("geo-replication-status", "--json", "--url", cluster.node_url("node3")).stdout)
+    wait_for(lambda: any(row["region"] == other and row["lag_ms"] is not None for row in status()), "the lag is shown")
+    shown = status()
     assert {row["region"]: (row["role"], row["votes"]) for row in shown} == {
         home: ("primary", 2), other: ("standby", 2), "central": ("witness", 1)}
     assert [(row["region"], row["priority"]) for row in shown if row["is_local"]] == [("us-east", 2)]
@@ -138,6 +142,9 @@ def a_forced_promotion_states_and_lists_its_loss(_, cluster):
 
 def synchronous_regions_lose_nothing(_, cluster):
     home, other = sides(cluster)
+    for value, mode in (("synchronous", "sync"), ("asynchronous", "async")):
+        configure(cluster, **{"geo_replication.replication_mode": value})
+        assert cluster.value("SHOW inter_region_replication") == mode
     configure(cluster, **{"standby.replication_mode": "Synchronous"}, dead_voter_timeout=1000)
     assert cluster.value("SHOW geo_replication.replication_mode") == "sync"
     await_voters(cluster, [cluster.await_primary(), *REGIONS[other]])

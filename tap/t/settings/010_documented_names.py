@@ -40,6 +40,7 @@ CHANGED = "SELECT name FROM system.settings WHERE source = 'cluster'"
 CONVERTED = (
     *((key, "true", "on", "ha_mode", "rac") for key in ("rac.enabled", "rac.cache_fusion.enabled", "rac.grd.enabled")),
     *((key, "true", "on", "ha_mode", "multi_region") for key in ("geo_replication", "geo_replication.enabled")),
+    ("ha.mode", "'multi_region'", "multi_region", "ha_mode", "multi_region"),
     ("geo_replication.auto_failover", "true", "on", "region_failover", "automatic"),
     ("standby.auto_failover_enabled", "true", "on", "region_failover", "automatic"),
     ("geo_replication.enable_compression", "false", "off", "pgquorum.replication_compression", "none"),
@@ -118,6 +119,8 @@ def every_statement_of_the_manual(test, cluster):
 def keys_of_the_configuration_files(test, cluster):
     with Session(cluster, cluster.standbys()[0]) as session, Session(cluster) as primary:
         for key, value, setting, shown in (
+                ("fencing_method", "'power_management'", "fencing_method", "power_management"),
+                ("fencing_method", "'network_isolation'", "fencing_method", "network_isolation"),
                 ("failover_mode", "'Manual'", "automatic_failover", "off"),
                 ("auto_failover", "true", "failover_mode", "automatic"),
                 ("auto_failover_enabled", "false", "failover_mode", "manual"),
@@ -132,7 +135,8 @@ def keys_of_the_configuration_files(test, cluster):
             session.run(f"ALTER SYSTEM SET {key} = {value}")
             assert session.show(setting) == shown, key
             wait_for(lambda: primary.run(f"SELECT current_setting('{setting}')") == [(shown,)], f"{key} on the primary")
-        for name in ("heartbeat_interval", "auto_failover", "failover_timeout", "leader_election_timeout", "replication_mode"):
+        for name in ("heartbeat_interval", "auto_failover", "failover_timeout", "leader_election_timeout", "replication_mode",
+                     "fencing_method"):
             session.run(f"ALTER SYSTEM RESET {name}")
         assert session.run(CHANGED) == []
 
