@@ -77,6 +77,13 @@ PGQUORUM_FUNCTION(pgquorum_forget_commit_position) {
   PG_RETURN_VOID();
 }
 
+PGQUORUM_FUNCTION(pgquorum_is_new_table) {
+  Relation table = table_open(PG_GETARG_OID(0), AccessShareLock);
+  const bool is_new = table->rd_createSubid != InvalidSubTransactionId;
+  table_close(table, NoLock);
+  PG_RETURN_BOOL(is_new);
+}
+
 PGQUORUM_FUNCTION(pgquorum_at_group) {
   RefuseOnStandby("manage distributed tables");
   return TextOrNull(fcinfo, RunSql(GroupArgument(fcinfo), TextArgument(fcinfo, 1),

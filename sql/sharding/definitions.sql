@@ -150,8 +150,18 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   FROM pgquorum_internal.shard_table WHERE relid = transient;
 $$;
 
+-- Whether this transaction has created it.
+CREATE FUNCTION pgquorum_internal.is_new_table(target oid) RETURNS boolean STRICT
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_is_new_table';
+REVOKE ALL ON FUNCTION pgquorum_internal.is_new_table FROM PUBLIC;
+
+-- The comment tells a group that an older snapshot misses no row in the chunk (shard/ownership.cpp).
 CREATE FUNCTION pgquorum_internal.finish_rewrite(transient oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+  SELECT pgquorum_internal.at_group(group_id, string_agg(format(
+    'COMMENT ON TABLE %s.%s IS %L', pgquorum_internal.shard_schema(chunk), pgquorum_internal.chunk_name(t), 'as old as its table'), ';'))
+  FROM pgquorum_internal.shard_table t, pgquorum_internal.placements(t) p, unnest(p.chunks) chunk
+  WHERE relid = transient AND (SELECT pgquorum_internal.is_new_table(relrewrite) FROM pg_class WHERE oid = transient) GROUP BY group_id;
   SELECT pgquorum_internal.define_chunks(relrewrite, NULL) FROM pg_class WHERE oid = transient;
   UPDATE pgquorum_internal.shard_table SET relid = relrewrite FROM pg_class WHERE oid = transient AND relid = transient;
 $$;

@@ -6,6 +6,7 @@ extern "C" {
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/sysattr.h"
+#include "commands/comment.h"
 #include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 }
@@ -66,6 +67,12 @@ TransactionId CreationOf(Oid table) {
   return creation;
 }
 
+// As finish_rewrite() has marked it: a new partition is empty for an older snapshot anyway.
+bool IsAsOldAsItsTable(Oid table) {
+  const char* mark = GetComment(table, RelationRelationId, 0);
+  return mark != nullptr && strcmp(mark, "as old as its table") == 0;
+}
+
 void RequireSeen(TransactionId change, Snapshot snapshot, const char* detail) {
   if (snapshot != nullptr && !TransactionIdIsCurrentTransactionId(change) &&
       XidInMVCCSnapshot(change, snapshot)) {
@@ -93,7 +100,9 @@ void RequireServed(Oid table, int chunk, Snapshot snapshot) {
   const bool reference = chunk == kReferenceChunk || get_rel_name(table)[0] == 'r';
   const TransactionId arrival = reference ? FrozenTransactionId : ArrivalOf(chunk);
   RequireSeen(arrival, snapshot, "One of its chunks has come to this shard group since.");
-  RequireSeen(CreationOf(table), snapshot, "The table has been distributed or rewritten since.");
+  if (!IsAsOldAsItsTable(table)) {
+    RequireSeen(CreationOf(table), snapshot, "The table has been distributed or rewritten since.");
+  }
   if (!TransactionIdIsCurrentTransactionId(arrival)) {
     passed = {table, g_checking_transaction};
   }

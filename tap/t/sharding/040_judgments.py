@@ -57,6 +57,23 @@ def a_waiting_query_finds_an_attached_partition(test, cluster):
             assert waiting.result(60) == [(pairs,)], (kind, change)
 
 
+def a_new_partition_is_empty_for_an_older_snapshot(test, cluster):
+    twins = Twins(cluster, "reporter", """CREATE TABLE events (tenant int, day int) PARTITION BY LIST (day);
+        CREATE TABLE first PARTITION OF events FOR VALUES IN (1); INSERT INTO events VALUES (1, 1);
+        CREATE TABLE earlier AS SELECT 1 tenant, 3 AS day""", {"events": "tenant"}, chunks=2)
+    for kind, reader in (("plain", twins.plain), ("spread", twins.spread)):
+        owner = Session(cluster, user="reporter", options=f"-c search_path=reporter_{kind}")
+        reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        owner("CREATE TABLE second PARTITION OF events FOR VALUES IN (2); INSERT INTO events VALUES (1, 2)")
+        assert reader("INSERT INTO events VALUES (2, 2); TABLE events ORDER BY 1") == [(1, 1), (2, 2)], kind
+        reader("COMMIT")
+    for copying in ("ALTER TABLE events ATTACH PARTITION earlier FOR VALUES IN (3)", "VACUUM FULL second"):
+        reader("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        owner(copying)
+        assert reader.outcome("SELECT count(*) FROM events") in ("40001", [(4,)]), copying
+        reader("ROLLBACK")
+
+
 def only_known_words_let_a_trigger_run_ahead(test, cluster):
     stamp = "CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {}; RETURN NEW; END$$".format
     twins = Twins(cluster, "wordy", f"""CREATE TABLE items (tenant int, id int, data text, PRIMARY KEY (tenant, id));
@@ -73,4 +90,4 @@ def only_known_words_let_a_trigger_run_ahead(test, cluster):
 
 
 main(other_stop_words_change_no_result, a_waiting_query_finds_an_attached_partition, only_known_words_let_a_trigger_run_ahead,
-     shared=logging_groups)
+     a_new_partition_is_empty_for_an_older_snapshot, shared=logging_groups)
