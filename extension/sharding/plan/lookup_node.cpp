@@ -1,8 +1,6 @@
 #include "extension/sharding/plan/lookup_node.h"
 
-#include "extension/sharding/plan/scan_node.h"
-#include "extension/sharding/plan/surplus_rows.h"
-#include "pgcommon/compat_modify.h"
+#include "extension/sharding/plan/scan_runs.h"
 
 extern "C" {
 #include "common/hashfn.h"
@@ -12,38 +10,6 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
-
-// The nodes from `plan` to each scan that can run ahead. `limited`: the executor may stop before
-// the node's last row. `optional`: it may not run it at all.
-List* WaysToScans(const Bitmapset* parameters, Plan* plan, bool limited, bool optional) {
-  check_stack_depth();
-  if (plan == nullptr || plan->initPlan != NIL || !bms_overlap(plan->extParam, parameters) ||
-      (IsA(plan, Result) && reinterpret_cast<::Result*>(plan)->resconstantqual != nullptr)) {
-    return NIL;
-  }
-  List* below = NIL;
-  switch (nodeTag(plan)) {
-    case T_CustomScan:
-      return CanLookUpAhead(plan) && (!optional || AllowsSurplusRuns(plan)) ? list_make1(plan)
-                                                                            : NIL;
-    case T_SubqueryScan:
-      below = WaysToScans(parameters, castNode(SubqueryScan, plan)->subplan, limited, optional);
-      break;
-    case T_Limit:
-    case T_Result:
-    case T_Memoize:
-    case T_Sort:
-    case T_Agg:
-    case T_Unique:
-      below = WaysToScans(parameters, outerPlan(plan), limited || IsA(plan, Limit), optional);
-      break;
-    default:
-      for (Plan* branch : Each<Plan>(BranchesOf(plan))) {
-        below = list_concat(below, WaysToScans(parameters, branch, limited, optional || limited));
-      }
-  }
-  return below == NIL ? NIL : lcons(plan, below);
-}
 
 // The hashes of the keys that a Memoize has, or will have when their turn comes. A wrong guess
 // costs a round trip.
@@ -103,17 +69,12 @@ class LookupNode {
     if (join_ == nullptr) {
       return ExecProcNode(outerPlanState(&state_));
     }
-    // A scan that has not run for the last row must not take that row's answer.
-    for (const ScanRun* run : Each<ScanRun>(std::exchange(expected_, NIL))) {
-      ExpectLookup(run->scan, nullptr);
-    }
+    WithdrawRuns(std::exchange(expected_, NIL));
     if (rows_.is_used_up()) {
       ReadAhead();
     }
     expected_ = runs_ == NIL ? NIL : static_cast<List*>(list_nth(runs_, rows_.taken()));
-    for (const ScanRun* run : Each<ScanRun>(expected_)) {
-      ExpectLookup(run->scan, run->lookup);
-    }
+    ExpectRuns(expected_);
     return rows_.Take();
   }
 
@@ -126,40 +87,6 @@ class LookupNode {
   }
 
  private:
-  struct ScanRun {
-    PlanState* scan;
-    Lookup* lookup;
-  };
-
-  // With the present values of the parameters.
-  List* RunsBelow(PlanState* node) const {
-    if (!list_member_ptr(inner_nodes_, node->plan)) {
-      return NIL;
-    }
-    if (auto* append = reinterpret_cast<AppendState*>(node); IsA(node, AppendState)) {
-      return RunsOfBranches(append->appendplans, append->as_nplans, append->as_prune_state);
-    }
-    if (auto* merge = reinterpret_cast<MergeAppendState*>(node); IsA(node, MergeAppendState)) {
-      return RunsOfBranches(merge->mergeplans, merge->ms_nplans, merge->ms_prune_state);
-    }
-    if (IsDistributedScan(node->plan)) {
-      return list_make1(&(*New<ScanRun>() = {node, NextLookup(node)}));
-    }
-    return RunsBelow(IsA(node, SubqueryScanState) ? castNode(SubqueryScanState, node)->subplan
-                                                  : outerPlanState(node));
-  }
-
-  List* RunsOfBranches(PlanState** branches, int count, PartitionPruneState* pruning) const {
-    const Bitmapset* chosen = pruning != nullptr && pruning->do_exec_prune && count > 0
-                                  ? compat::MatchingBranches(pruning)
-                                  : bms_add_range(nullptr, 0, count - 1);
-    List* runs = NIL;
-    for (int i = bms_next_member(chosen, -1); i >= 0; i = bms_next_member(chosen, i)) {
-      runs = list_concat(runs, RunsBelow(branches[i]));
-    }
-    return runs;
-  }
-
   List* RunsFor(TupleTableSlot* row) {
     const List* columns = castNode(NestLoop, join_->plan)->nestParams;
     for (const NestLoopParam* column : Each<NestLoopParam>(columns)) {
@@ -167,22 +94,9 @@ class LookupNode {
       parameter.value = slot_getattr(row, column->paramval->varattno, &parameter.isnull);
     }
     PlanState* inner = innerPlanState(join_);
-    return IsA(inner, MemoizeState) && !memoized_.Add(columns, row) ? NIL : RunsBelow(inner);
-  }
-
-  // The scans share their snapshot, so the first can ask for all.
-  void Ask() const {
-    List* lookups = NIL;
-    PlanState* first = nullptr;
-    for (const List* runs : Each<List>(runs_)) {
-      for (const ScanRun* run : Each<ScanRun>(runs)) {
-        first = first != nullptr ? first : run->scan;
-        lookups = lappend(lookups, run->lookup);
-      }
-    }
-    if (list_length(lookups) > 1) {
-      LookUpAhead(first, lookups);
-    }
+    return IsA(inner, MemoizeState) && !memoized_.Add(columns, row)
+               ? NIL
+               : RunsBelow(inner, inner_nodes_);
   }
 
   void ReadAhead() {
@@ -195,7 +109,7 @@ class LookupNode {
                rows_.size() < size_ ? rows_.Read(outerPlanState(&state_)) : nullptr) {
       InContext(rows_.memory(), [&] { runs_ = lappend(runs_, RunsFor(row)); });
     }
-    InContext(rows_.memory(), [&] { Ask(); });
+    InContext(rows_.memory(), [&] { FetchRuns(runs_); });
     size_ = Min(2 * size_, kReadAheadRows);
   }
 
@@ -205,7 +119,7 @@ class LookupNode {
   int first_size_ = 1;
   int size_ = 1;  // of the next batch
   RowsAhead rows_;
-  List* runs_ = NIL;      // a list of ScanRun for each row
+  List* runs_ = NIL;      // a list of runs for each row
   List* expected_ = NIL;  // that of the row that the join has
   MemoizedKeys memoized_;
 };

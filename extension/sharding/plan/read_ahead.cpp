@@ -4,6 +4,7 @@
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/scan_node.h"
 #include "extension/sharding/plan/surplus_rows.h"
+#include "extension/sharding/plan/subquery_node.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/plan/user_code.h"
 #include "extension/sharding/table/pruning.h"
@@ -17,8 +18,7 @@ namespace {
 
 List* g_watching_executors = NIL;
 
-void InsertBelow(Plan* parent, const CustomScanMethods* methods, const ReadAheadSpec& spec) {
-  Plan* source = outerPlan(parent);
+Plan* NodeAbove(Plan* source, const CustomScanMethods* methods, const ReadAheadSpec& spec) {
   CustomScan* node = makeNode(CustomScan);
   node->methods = methods;
   node->custom_private = list_make5_int(spec.in_step, spec.ordered, spec.shares_table, spec.drained,
@@ -31,6 +31,12 @@ void InsertBelow(Plan* parent, const CustomScanMethods* methods, const ReadAhead
   plan.extParam = bms_copy(source->extParam);
   plan.allParam = bms_copy(source->allParam);
   plan.lefttree = source;
+  return &plan;
+}
+
+void InsertBelow(Plan* parent, const CustomScanMethods* methods, const ReadAheadSpec& spec) {
+  Plan* source = outerPlan(parent);
+  Plan& plan = *NodeAbove(source, methods, spec);
   for (TargetEntry* target : Each<TargetEntry>(source->targetlist)) {
     TargetEntry* passed = flatCopyTargetEntry(target);
     if (!IsA(target->expr, Const)) {  // a dropped column needs one
@@ -77,20 +83,26 @@ void AddInitPlanResults(Plan* plan, Bitmapset*& parameters) {
   }
 }
 
+// A cursor may go backward without SCROLL, and WHERE CURRENT OF takes the row that its scan is at.
+bool MayBeCursor(int options) {
+  return (options & (CURSOR_OPT_SCROLL | CURSOR_OPT_FAST_PLAN)) != 0 ||
+         (options & (CURSOR_OPT_NO_SCROLL | CURSOR_OPT_PARALLEL_OK)) == 0;
+}
+
 class ReadAheadPlanner {
  public:
-  ReadAheadPlanner(PlannedStmt* statement, const ReadAheadSpec& spec)
+  ReadAheadPlanner(PlannedStmt* statement, const ReadAheadSpec& spec, bool lifts_subqueries)
       : statement_(statement),
         trees_(lcons(statement->planTree, list_copy(statement->subplans))),
-        spec_(spec) {}
+        spec_(spec),
+        lifts_subqueries_(lifts_subqueries) {}
 
   void Run() {
     for (Plan* tree : Each<Plan>(statement_->subplans == NIL ? NIL : trees_)) {
       AddInitPlanResults(tree, init_results_);
     }
-    for (Plan* tree : Each<Plan>(trees_)) {
-      Visit(tree, tree == statement_->planTree);
-    }
+    Visit(statement_->planTree, true);
+    VisitEach(statement_->subplans, false);
   }
 
  private:
@@ -156,6 +168,16 @@ class ReadAheadPlanner {
     }
   }
 
+  // `whole` runs the nodes `ways` for each row of `source`.
+  bool AllowsSurplus(const Plan* whole, Plan* source, const List* ways) const {
+    // An InitPlan runs at the first use of its result, which could be for a surplus row.
+    bool allows = !bms_overlap(whole->allParam, init_results_) && AllowsSurplusRows(source, false);
+    for (Plan* node : Each<Plan>(ways)) {
+      allows = allows && (!IsDistributedScan(node) || AllowsSurplusRuns(node));
+    }
+    return allows;
+  }
+
   void VisitLoop(NestLoop* join, bool drained) {
     const List* inner = spec_.in_step ? NIL : NodesToLookUp(join);
     if (inner == NIL) {
@@ -163,28 +185,58 @@ class ReadAheadPlanner {
     }
     ReadAheadSpec spec = spec_;
     spec.drained = drained;
-    // An InitPlan runs at the first use of its result, which could be for a surplus row.
-    spec.allows_surplus = !bms_overlap(join->join.plan.allParam, init_results_) &&
-                          AllowsSurplusRows(outerPlan(join), false);
-    for (Plan* node : Each<Plan>(inner)) {
-      spec.allows_surplus =
-          spec.allows_surplus && (!IsDistributedScan(node) || AllowsSurplusRuns(node));
-    }
+    spec.allows_surplus = AllowsSurplus(&join->join.plan, outerPlan(join), inner);
     if (spec.drained || spec.allows_surplus) {
       InsertBelow(&join->join.plan, LookupNodeMethods(), spec);
     }
   }
 
-  void Visit(Plan* plan, bool drained) {
+  // The select list and each condition get a node of their own, so that nothing is looked up for
+  // a row that an earlier condition rejects.
+  Plan* LiftSubqueries(Plan* plan, bool drained) {
+    for (int kept = list_length(plan->qual); kept >= 0; --kept) {
+      List* conditions = list_copy_tail(plan->qual, kept);
+      const List* ways = SubqueryWays(statement_, conditions, plan->targetlist, drained);
+      if (ways == NIL) {
+        continue;
+      }
+      const Plan whole = *plan;
+      plan->qual = list_truncate(list_copy(plan->qual), kept);
+      plan->targetlist = plan->initPlan = NIL;
+      List* targets = ReadFromOutput(whole.targetlist, plan);
+      conditions = ReadFromOutput(conditions, plan);
+      ReadAheadSpec spec = spec_;
+      spec.drained = drained;
+      spec.allows_surplus = AllowsSurplus(&whole, plan, ways);
+      if (spec.drained || spec.allows_surplus) {
+        Plan* node = NodeAbove(LiftSubqueries(plan, drained), SubqueryNodeMethods(), spec);
+        node->targetlist = targets;
+        node->qual = conditions;
+        node->initPlan = whole.initPlan;
+        return node;
+      }
+      *plan = whole;
+    }
+    return plan;
+  }
+
+  void VisitEach(List* plans, bool drained) {
+    for (int i = 0; i < list_length(plans); ++i) {
+      auto* plan = static_cast<Plan*>(list_nth(plans, i));
+      Visit(plan, drained);
+      lfirst(list_nth_cell(plans, i)) = plan;
+    }
+  }
+
+  // `marked`: a merge join may return to an earlier row of it.
+  void Visit(Plan*& plan, bool drained, bool marked = false) {
     if (plan == nullptr) {
       return;
     }
     check_stack_depth();
-    Visit(outerPlan(plan), DrainsOuterSide(plan, drained));
-    Visit(innerPlan(plan), false);
-    for (Plan* branch : Each<Plan>(BranchesOf(plan))) {
-      Visit(branch, drained && IsA(plan, Append));
-    }
+    Visit(outerPlan(plan), DrainsOuterSide(plan, drained), marked && IsA(plan, Result));
+    Visit(innerPlan(plan), false, IsA(plan, MergeJoin));
+    VisitEach(BranchesOf(plan), drained && IsA(plan, Append));
     if (IsA(plan, SubqueryScan)) {
       Visit(castNode(SubqueryScan, plan)->subplan, drained);
     } else if (IsA(plan, LockRows) && drained) {
@@ -197,12 +249,16 @@ class ReadAheadPlanner {
                DistributionOf(Entry(castNode(ModifyTable, plan)->nominalRelation))) {
       VisitChange(castNode(ModifyTable, plan));
     }
+    if (lifts_subqueries_ && !marked && CanGiveUpExpressions(plan)) {
+      plan = LiftSubqueries(plan, drained);
+    }
   }
 
   PlannedStmt* statement_;
   List* trees_;
   Bitmapset* init_results_ = nullptr;
   ReadAheadSpec spec_;
+  bool lifts_subqueries_;
 };
 
 }  // namespace
@@ -210,9 +266,11 @@ class ReadAheadPlanner {
 PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request) {
   ReadAheadSpec spec;
   bool may_need = false;
+  bool has_subqueries = false;
   AnyInTree(query, -1, [&](Node* node, int) {
     if (const auto* level = reinterpret_cast<Query*>(node); IsA(node, Query)) {
       spec.ordered = spec.ordered || level->sortClause != NIL;
+      has_subqueries = has_subqueries || level->hasSubLinks;
       may_need = may_need || list_length(level->rtable) > 1 || level->hasSubLinks ||
                  level->rowMarks != NIL || level->onConflict != nullptr ||
                  (level->commandType != CMD_SELECT && level->commandType != CMD_INSERT);
@@ -220,9 +278,11 @@ PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request) {
     return false;
   });
   spec.in_step = may_need && MaySeeWrites(query);
+  const bool lifts_subqueries = has_subqueries && !spec.in_step && !DrawsValues(query) &&
+                                !(query->commandType == CMD_SELECT && MayBeCursor(request.options));
   PlannedStmt* statement = request.Plan(query);
   if (may_need) {
-    ReadAheadPlanner(statement, spec).Run();
+    ReadAheadPlanner(statement, spec, lifts_subqueries).Run();
   }
   return statement;
 }

@@ -20,7 +20,7 @@ struct ReadAheadSpec {
   bool allows_surplus = false;  // see surplus_rows.h
 };
 
-// Plans the query, and adds the nodes of lock_node.h, lookup_node.h and upsert_node.h.
+// Plans the query, and adds the nodes of {lock,lookup,subquery,upsert}_node.h.
 PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request);
 ReadAheadSpec SpecOf(const CustomScanState& node);
 // Of an Append or MergeAppend; otherwise NIL.

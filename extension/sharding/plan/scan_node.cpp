@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/scan_plan.h"
 #include "extension/sharding/plan/text_search.h"
+#include "extension/sharding/plan/subquery_node.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/standby_cursor.h"
@@ -357,6 +358,7 @@ bool AnnounceRunTo(PlanState* node, void* context) {
     EnableUpsertBatches(node);
   }
   EnableLookupBatches(node, to_end);
+  EnableSubqueryBatches(node, to_end);
   return planstate_tree_walker(node, compat::Walker(AnnounceRunTo), context);
 }
 

@@ -137,6 +137,10 @@ bool AllowsSurplusRows(Plan* plan, bool anew) {
     case T_Unique:
     case T_IncrementalSort:
       return AllowsSurplusRows(outerPlan(plan), anew);
+    case T_Result:
+      return outerPlan(plan) != nullptr &&
+             reinterpret_cast<::Result*>(plan)->resconstantqual == nullptr &&
+             AllowsSurplusRows(outerPlan(plan), anew);
     case T_Limit:
       return !(anew && DependsOnRow(AsNode(list_make2(castNode(Limit, plan)->limitCount,
                                                       castNode(Limit, plan)->limitOffset)))) &&
