@@ -23,27 +23,14 @@ Plan* NodeAbove(Plan* source, const CustomScanMethods* methods, const ReadAheadS
   node->methods = methods;
   node->custom_private = list_make5_int(spec.in_step, spec.ordered, spec.shares_table, spec.drained,
                                         spec.allows_surplus);
-  Plan& plan = node->scan.plan;
-  plan.startup_cost = source->startup_cost;
-  plan.total_cost = source->total_cost;
-  plan.plan_rows = source->plan_rows;
-  plan.plan_width = source->plan_width;
-  plan.extParam = bms_copy(source->extParam);
-  plan.allParam = bms_copy(source->allParam);
-  plan.lefttree = source;
-  return &plan;
+  PlaceAbove(node->scan.plan, source);
+  return &node->scan.plan;
 }
 
 void InsertBelow(Plan* parent, const CustomScanMethods* methods, const ReadAheadSpec& spec) {
   Plan* source = outerPlan(parent);
   Plan& plan = *NodeAbove(source, methods, spec);
-  for (TargetEntry* target : Each<TargetEntry>(source->targetlist)) {
-    TargetEntry* passed = flatCopyTargetEntry(target);
-    if (!IsA(target->expr, Const)) {  // a dropped column needs one
-      passed->expr = AsExpr(makeVarFromTargetEntry(OUTER_VAR, target));
-    }
-    plan.targetlist = lappend(plan.targetlist, passed);
-  }
+  plan.targetlist = PassedColumns(source);
   outerPlan(parent) = &plan;
 }
 
@@ -234,6 +221,12 @@ class ReadAheadPlanner {
       return;
     }
     check_stack_depth();
+    if (lifts_subqueries_ && IsA(plan, Agg) && DrainsOuterSide(plan, drained)) {
+      ProjectArguments(statement_, castNode(Agg, plan));
+    } else if (lifts_subqueries_ &&
+               (IsA(plan, NestLoop) || IsA(plan, HashJoin) || IsA(plan, MergeJoin))) {
+      FilterAfterJoin(statement_, reinterpret_cast<Join*>(plan));
+    }
     Visit(outerPlan(plan), DrainsOuterSide(plan, drained), marked && IsA(plan, Result));
     Visit(innerPlan(plan), false, IsA(plan, MergeJoin));
     VisitEach(BranchesOf(plan), drained && IsA(plan, Append));
@@ -291,6 +284,28 @@ ReadAheadSpec SpecOf(const CustomScanState& node) {
   const List* flags = castNode(CustomScan, node.ss.ps.plan)->custom_private;
   return {linitial_int(flags) != 0, lsecond_int(flags) != 0, lthird_int(flags) != 0,
           lfourth_int(flags) != 0, llast_int(flags) != 0};
+}
+
+void PlaceAbove(Plan& plan, Plan* source) {
+  plan.startup_cost = source->startup_cost;
+  plan.total_cost = source->total_cost;
+  plan.plan_rows = source->plan_rows;
+  plan.plan_width = source->plan_width;
+  plan.extParam = bms_copy(source->extParam);
+  plan.allParam = bms_copy(source->allParam);
+  plan.lefttree = source;
+}
+
+List* PassedColumns(const Plan* source) {
+  List* columns = NIL;
+  for (TargetEntry* target : Each<TargetEntry>(source->targetlist)) {
+    TargetEntry* passed = flatCopyTargetEntry(target);
+    if (!IsA(target->expr, Const)) {  // a dropped column needs one
+      passed->expr = AsExpr(makeVarFromTargetEntry(OUTER_VAR, target));
+    }
+    columns = lappend(columns, passed);
+  }
+  return columns;
 }
 
 List* BranchesOf(Plan* plan) {

@@ -23,6 +23,10 @@ struct ReadAheadSpec {
 // Plans the query, and adds the nodes of {lock,lookup,subquery,upsert}_node.h.
 PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request);
 ReadAheadSpec SpecOf(const CustomScanState& node);
+// For a new node: it gets the estimates and parameters of its source.
+void PlaceAbove(Plan& plan, Plan* source);
+// The select list of a node that returns the rows of its source.
+List* PassedColumns(const Plan* source);
 // Of an Append or MergeAppend; otherwise NIL.
 List* BranchesOf(Plan* plan);
 

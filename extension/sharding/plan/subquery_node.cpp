@@ -13,7 +13,7 @@ namespace {
 
 // Only the node that has it can evaluate it.
 bool IsColumn(const Node* node) {
-  return IsA(node, Var) || IsA(node, Aggref) || IsA(node, GroupingFunc);
+  return IsA(node, Var) || IsA(node, Aggref) || IsA(node, GroupingFunc) || IsA(node, WindowFunc);
 }
 
 // Copies of a subplan share their scans, which cannot tell whose answer they hold.
@@ -46,7 +46,8 @@ List* SubqueriesToLookUp(const PlannedStmt* statement, List* conditions, List* t
       parameters = bms_add_member(parameters, list_nth_int(call->parParam, i));
     }
     auto* plan = static_cast<Plan*>(list_nth(statement->subplans, call->plan_id - 1));
-    const bool limited = call->subLinkType != EXPR_SUBLINK && call->subLinkType != ARRAY_SUBLINK;
+    const bool limited = call->subLinkType != EXPR_SUBLINK && call->subLinkType != ARRAY_SUBLINK &&
+                         call->subLinkType != MULTIEXPR_SUBLINK;
     if (List* ways = suits ? WaysToScans(parameters, plan, limited, limited) : NIL) {
       subqueries = lappend(subqueries, &(*New<Subquery>() = {call, ways, found->guards}));
     }
@@ -187,10 +188,7 @@ using SubqueryMethods = ReadAheadMethods<SubqueryNode, kSubqueryName>;
 }  // namespace
 
 bool CanGiveUpExpressions(Plan* plan) {
-  // SET (a, b) = (SELECT ...) passes its values through parameters.
-  if (plan->async_capable || AnyInTree(plan->targetlist, 0, [](Node* node, int) {
-        return IsA(node, SubPlan) && castNode(SubPlan, node)->setParam != NIL;
-      })) {
+  if (plan->async_capable) {
     return false;
   }
   switch (nodeTag(plan)) {
@@ -208,6 +206,8 @@ bool CanGiveUpExpressions(Plan* plan) {
     case T_Agg:
     case T_Group:
       return true;
+    case T_WindowAgg:
+      return castNode(WindowAgg, plan)->runCondition == NIL;  // which reads its select list
     case T_Result:
       return outerPlan(plan) != nullptr;
     default:
@@ -222,6 +222,50 @@ List* SubqueryWays(const PlannedStmt* statement, List* conditions, List* targets
     ways = list_concat(ways, subquery->ways);
   }
   return ways;
+}
+
+void FilterAfterJoin(const PlannedStmt* statement, Join* join) {
+  // A Memoize may rely on inner_unique.
+  if (join->jointype != JOIN_INNER || (join->inner_unique && IsA(innerPlan(join), Memoize))) {
+    return;
+  }
+  for (int kept = 0; kept < list_length(join->joinqual); ++kept) {
+    if (List* moved = list_copy_tail(join->joinqual, kept);
+        SubqueryWays(statement, moved, NIL, true) != NIL) {
+      join->plan.qual = list_concat(moved, join->plan.qual);
+      join->joinqual = list_truncate(list_copy(join->joinqual), kept);
+      join->inner_unique = false;
+    }
+  }
+}
+
+void ProjectArguments(const PlannedStmt* statement, Agg* aggregate) {
+  Plan& plan = aggregate->plan;
+  List* arguments = NIL;
+  AnyInTree(list_make2(plan.targetlist, plan.qual), 0, [&](Node* node, int) {
+    const bool for_each_row = IsA(node, Aggref) && castNode(Aggref, node)->aggfilter == nullptr;
+    for (TargetEntry* argument :
+         Each<TargetEntry>(for_each_row ? castNode(Aggref, node)->args : NIL)) {
+      if (SubqueryWays(statement, NIL, list_make1(argument), true) != NIL) {
+        arguments = list_append_unique_ptr(arguments, argument);
+      }
+    }
+    return false;
+  });
+  if (arguments == NIL) {
+    return;
+  }
+  using ::Result;
+  Plan& projection = makeNode(Result)->plan;
+  PlaceAbove(projection, plan.lefttree);
+  projection.extParam = projection.allParam = plan.allParam;
+  projection.targetlist = PassedColumns(plan.lefttree);
+  for (TargetEntry* argument : Each<TargetEntry>(arguments)) {
+    projection.targetlist = add_to_flat_tlist(projection.targetlist, list_make1(argument->expr));
+    argument->expr = AsExpr(
+        makeVarFromTargetEntry(OUTER_VAR, tlist_member(argument->expr, projection.targetlist)));
+  }
+  plan.lefttree = &projection;
 }
 
 List* ReadFromOutput(List* expressions, Plan* source) {

@@ -22,6 +22,11 @@ bool DependsOnRow(Node* expression) {
   });
 }
 
+// A generic plan evaluates such a call only when a row reaches it.
+bool HasParameter(void* call) {
+  return AnyInTree(call, 0, [](Node* node, int) { return IsA(node, Param); });
+}
+
 bool IsComparison(std::string_view name) {
   return name.find_first_not_of("<=>") == name.npos;
 }
@@ -79,7 +84,8 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
                  node,
                  [](Oid function, void* call) {
                    return !get_func_leakproof(function) &&
-                          (function >= FirstGenbkiObjectId || DependsOnRow(AsNode(call)));
+                          (function >= FirstGenbkiObjectId || DependsOnRow(AsNode(call)) ||
+                           HasParameter(call));
                  },
                  node);
     default:

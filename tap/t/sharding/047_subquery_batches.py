@@ -38,6 +38,13 @@ def subqueries_run_in_batches(test, cluster):
         f"SELECT ARRAY(SELECT {COUNT} FROM picks p ORDER BY topic, i LIMIT k) FROM (VALUES (5), (0), (90), (9)) v (k)",
         f"SELECT (SELECT max(n) FROM (SELECT (SELECT count(*) {OWN} AND t.id < k) n FROM picks p OFFSET 0) s)"
         " FROM (VALUES (5), (90)) v (k)",
+        f"SELECT sum({COUNT}), avg({COUNT} + i), count(DISTINCT {TITLE}), sum({FAILS}) FILTER (WHERE i < 6) FROM picks p",
+        f"SELECT topic, string_agg({TITLE}, ',' ORDER BY i) FROM picks p GROUP BY ROLLUP (topic) HAVING max({COUNT}) > 9",
+        f"SELECT ARRAY(SELECT sum((SELECT count(*) {OWN} AND t.id < k)) FROM picks p GROUP BY topic ORDER BY 1)"
+        " FROM (VALUES (5), (90)) v (k)",
+        f"SELECT i, {COUNT} + rank() OVER (PARTITION BY topic ORDER BY id), lag(id) OVER (ORDER BY i) FROM picks p",
+        f"SELECT p.i, q.i FROM picks q JOIN picks p ON p.i = q.id * 2 AND {COUNT} < q.i",
+        f"UPDATE picks p SET (id, topic) = (SELECT t.id + 1, title {OWN} AND t.id = p.id) WHERE id < 190 RETURNING *",
         f"UPDATE picks p SET topic = {TITLE} WHERE {COUNT} > 20 RETURNING *",
         "UPDATE tickets p SET votes = (SELECT sum(votes) + 1 FROM tickets t WHERE t.id = p.id) WHERE id < 120 RETURNING *",
         f"INSERT INTO tickets SELECT tenant, -i, {COUNT} FROM picks p WHERE tenant > 0 RETURNING *",
@@ -83,6 +90,10 @@ def only_what_postgresql_evaluates_can_fail(test, cluster):
           WHERE i < 9 RETURNING *""")
     same_locks(cluster, twins, f"SELECT (SELECT title {OWN} AND t.id = p.id FOR UPDATE) FROM picks p LIMIT 5",
                "tenant, id FROM tickets")
+    twins.script(f"""
+        SET plan_cache_mode = force_generic_plan; SET enable_sort = off
+        PREPARE q (int) AS SELECT {COUNT} FROM picks p WHERE i < 6 OR id > 1 / $1 ORDER BY i LIMIT 5
+        EXECUTE q (0)""")
     same_locks(cluster, twins, f"SELECT {COUNT} FROM picks p ORDER BY i LIMIT 5 FOR UPDATE", "i FROM picks")
 
 
@@ -101,6 +112,7 @@ def a_changed_row_gets_its_own_answer(test, cluster):
     for name, keys in (("waiter", {}), ("spreader", {"picks": "i"})):
         twins = tickets(cluster, name, PICKS, **keys)
         for statement in (f"UPDATE picks p SET topic = {TITLE} WHERE i < 30 AND {COUNT} < 99 RETURNING *",
+                          f"UPDATE picks p SET (topic) = {TITLE} WHERE i < 30 RETURNING *",
                           f"SELECT i, {TITLE} FROM picks p WHERE i < 30 AND {COUNT} < 99 FOR UPDATE"):
             assert "Distributed Subquery" in str(twins.spread(f"EXPLAIN {statement}"))
             outcomes = []
