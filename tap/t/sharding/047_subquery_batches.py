@@ -92,7 +92,7 @@ def only_what_postgresql_evaluates_can_fail(test, cluster):
                "tenant, id FROM tickets")
     twins.script(f"""
         SET plan_cache_mode = force_generic_plan; SET enable_sort = off
-        PREPARE q (int) AS SELECT {COUNT} FROM picks p WHERE i < 6 OR id > 1 / $1 ORDER BY i LIMIT 5
+        PREPARE q (int) AS SELECT i FROM picks p WHERE (i < 6 OR id > 1 / $1) AND {COUNT} >= 0 ORDER BY i LIMIT 5
         EXECUTE q (0)""")
     same_locks(cluster, twins, f"SELECT {COUNT} FROM picks p ORDER BY i LIMIT 5 FOR UPDATE", "i FROM picks")
 
