@@ -65,10 +65,15 @@ def promoted(test):
     clients.busy("BEGIN")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         switchover = pool.submit(pgquorum, "cluster", "switchover", "node2", "--url", cluster.node_url("node1"))
-        cluster.busy_outcomes = set()
+        cluster.busy_outcomes, doubted = set(), False
         while not switchover.done():  # each setval() is a call to the primary
-            cluster.busy_outcomes.add(clients.busy.outcome(
-                "INSERT INTO reading SELECT setval('reading_id_seq', nextval('reading_id_seq')) FROM pg_sleep(0.01)"))
+            outcome = clients.busy.outcome(
+                "INSERT INTO reading SELECT setval('reading_id_seq', nextval('reading_id_seq')) FROM pg_sleep(0.01)")
+            if outcome == "40003" and not doubted:  # the one call that is under way when the write gate closes
+                doubted = True
+                clients.busy("ROLLBACK; BEGIN")
+            else:
+                cluster.busy_outcomes.add(outcome)
         switchover.result()
     cluster.await_instances()
     return cluster
