@@ -15,7 +15,6 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <array>
 #include <string_view>
 
 namespace pgquorum::sharding {
@@ -50,67 +49,16 @@ bool NamedFunctionsOnlyCompute(const char* name) {
 // Every command of SQL needs a keyword that this refuses. INSERT, UPDATE and DELETE are values of
 // TG_OP.
 bool IsWordOfExpression(const char* name) {
-  static constexpr auto kKeywords = std::to_array<std::string_view>({"after",
-                                                                     "all",
-                                                                     "and",
-                                                                     "any",
-                                                                     "array",
-                                                                     "as",
-                                                                     "at",
-                                                                     "before",
-                                                                     "begin",
-                                                                     "by",
-                                                                     "case",
-                                                                     "cast",
-                                                                     "collate",
-                                                                     "current_date",
-                                                                     "current_role",
-                                                                     "current_time",
-                                                                     "current_timestamp",
-                                                                     "current_user",
-                                                                     "day",
-                                                                     "declare",
-                                                                     "default",
-                                                                     "delete",
-                                                                     "distinct",
-                                                                     "double",
-                                                                     "else",
-                                                                     "end",
-                                                                     "false",
-                                                                     "hour",
-                                                                     "if",
-                                                                     "in",
-                                                                     "insert",
-                                                                     "localtime",
-                                                                     "localtimestamp",
-                                                                     "minute",
-                                                                     "month",
-                                                                     "name",
-                                                                     "no",
-                                                                     "not",
-                                                                     "null",
-                                                                     "of",
-                                                                     "on",
-                                                                     "or",
-                                                                     "replace",
-                                                                     "second",
-                                                                     "session_user",
-                                                                     "text",
-                                                                     "then",
-                                                                     "to",
-                                                                     "true",
-                                                                     "type",
-                                                                     "update",
-                                                                     "user",
-                                                                     "value",
-                                                                     "when",
-                                                                     "with",
-                                                                     "year",
-                                                                     "zone"});
+  constexpr char kKeywords[] =
+      " after all and any array as at before begin by case cast collate current_date"
+      " current_role current_time current_timestamp current_user day declare default delete"
+      " distinct double else end false hour if in insert localtime localtimestamp minute month"
+      " name no not null of on or replace second session_user text then to true type update user"
+      " value when with year zone ";
   const int keyword = ScanKeywordLookup(name, &ScanKeywords);
   return keyword < 0 || ScanKeywordCategories[keyword] == COL_NAME_KEYWORD ||
          ScanKeywordCategories[keyword] == TYPE_FUNC_NAME_KEYWORD ||
-         std::ranges::find(kKeywords, name) != kKeywords.end();
+         strstr(kKeywords, psprintf(" %s ", name)) != nullptr;
 }
 
 using Phrases = std::initializer_list<std::string_view>;
