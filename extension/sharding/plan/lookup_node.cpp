@@ -61,7 +61,7 @@ class LookupNode {
                 [&] { inner_nodes_ = NodesToLookUp(castNode(NestLoop, join->plan)); });
     }
     if (drained) {
-      first_size_ = size_ = kReadAheadRows;
+      rows_.ExpectDraining();
     }
   }
 
@@ -69,12 +69,9 @@ class LookupNode {
     if (join_ == nullptr) {
       return ExecProcNode(outerPlanState(&state_));
     }
-    WithdrawRuns(std::exchange(expected_, NIL));
     if (rows_.is_used_up()) {
       ReadAhead();
     }
-    expected_ = runs_ == NIL ? NIL : static_cast<List*>(list_nth(runs_, rows_.taken()));
-    ExpectRuns(expected_);
     return rows_.Take();
   }
 
@@ -82,7 +79,6 @@ class LookupNode {
     if (!rows_.is_used_up()) {
       memoized_.Forget();
     }
-    size_ = first_size_;
     rows_.Rescan(outerPlanState(&state_));
   }
 
@@ -100,27 +96,17 @@ class LookupNode {
   }
 
   void ReadAhead() {
-    rows_.Clear();
-    runs_ = NIL;
     if (IsA(innerPlanState(join_), MemoizeState)) {
       memoized_.Follow(castNode(MemoizeState, innerPlanState(join_)));
     }
-    while (TupleTableSlot* row =
-               rows_.size() < size_ ? rows_.Read(outerPlanState(&state_)) : nullptr) {
-      InContext(rows_.memory(), [&] { runs_ = lappend(runs_, RunsFor(row)); });
-    }
-    InContext(rows_.memory(), [&] { FetchRuns(runs_); });
-    size_ = Min(2 * size_, kReadAheadRows);
+    rows_.Read(outerPlanState(&state_), kReadAheadRows,
+               [this](TupleTableSlot* row) { return RunsFor(row); });
   }
 
   CustomScanState state_ = {};
   PlanState* join_ = nullptr;
   List* inner_nodes_ = NIL;
-  int first_size_ = 1;
-  int size_ = 1;  // of the next batch
-  RowsAhead rows_;
-  List* runs_ = NIL;      // a list of runs for each row
-  List* expected_ = NIL;  // that of the row that the join has
+  LookupBatch rows_;
   MemoizedKeys memoized_;
 };
 

@@ -1,6 +1,5 @@
 // The node "Distributed Lookup" is the outer side of a nested loop whose inner side has Distributed
-// Scans. It reads its rows ahead, and fetches the scans' rows for all of them at once. Unless all
-// its rows are wanted, the first batch is one row, and each is twice the one before.
+// Scans. It reads its rows ahead, and fetches the scans' rows for all of them at once.
 #pragma once
 
 #include "extension/sharding/plan/read_ahead.h"

@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/scan_node.h"
 #include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/subquery_node.h"
+#include "extension/sharding/plan/subquery_placement.h"
 #include "extension/sharding/plan/upsert_node.h"
 #include "extension/sharding/plan/user_code.h"
 #include "extension/sharding/table/pruning.h"
@@ -43,6 +44,8 @@ bool DrainsOuterSide(Plan* plan, bool drained) {
       return true;
     case T_Agg:
       return drained || castNode(Agg, plan)->aggstrategy != AGG_SORTED;
+    case T_WindowAgg:
+      return drained && castNode(WindowAgg, plan)->runCondition == NIL;
     case T_LockRows:
     case T_NestLoop:
     case T_Result:
@@ -70,9 +73,9 @@ void AddInitPlanResults(Plan* plan, Bitmapset*& parameters) {
   }
 }
 
-// A cursor may go backward without SCROLL, and WHERE CURRENT OF takes the row that its scan is at.
-bool MayBeCursor(int options) {
-  return (options & (CURSOR_OPT_SCROLL | CURSOR_OPT_FAST_PLAN)) != 0 ||
+// A cursor may do so without SCROLL.
+bool MayGoBackward(int options) {
+  return (options & CURSOR_OPT_SCROLL) != 0 ||
          (options & (CURSOR_OPT_NO_SCROLL | CURSOR_OPT_PARALLEL_OK)) == 0;
 }
 
@@ -221,11 +224,8 @@ class ReadAheadPlanner {
       return;
     }
     check_stack_depth();
-    if (lifts_subqueries_ && IsA(plan, Agg) && DrainsOuterSide(plan, drained)) {
-      ProjectArguments(statement_, castNode(Agg, plan));
-    } else if (lifts_subqueries_ &&
-               (IsA(plan, NestLoop) || IsA(plan, HashJoin) || IsA(plan, MergeJoin))) {
-      FilterAfterJoin(statement_, reinterpret_cast<Join*>(plan));
+    if (lifts_subqueries_) {
+      PlaceSubqueries(statement_, plan, DrainsOuterSide(plan, drained));
     }
     Visit(outerPlan(plan), DrainsOuterSide(plan, drained), marked && IsA(plan, Result));
     Visit(innerPlan(plan), false, IsA(plan, MergeJoin));
@@ -271,8 +271,9 @@ PlannedStmt* PlanWithReadAhead(Query* query, const PlanRequest& request) {
     return false;
   });
   spec.in_step = may_need && MaySeeWrites(query);
-  const bool lifts_subqueries = has_subqueries && !spec.in_step && !DrawsValues(query) &&
-                                !(query->commandType == CMD_SELECT && MayBeCursor(request.options));
+  const bool lifts_subqueries =
+      has_subqueries && !spec.in_step && !DrawsValues(query) &&
+      !(query->commandType == CMD_SELECT && MayGoBackward(request.options));
   PlannedStmt* statement = request.Plan(query);
   if (may_need) {
     ReadAheadPlanner(statement, spec, lifts_subqueries).Run();
@@ -312,6 +313,16 @@ List* BranchesOf(Plan* plan) {
   return IsA(plan, Append)        ? castNode(Append, plan)->appendplans
          : IsA(plan, MergeAppend) ? castNode(MergeAppend, plan)->mergeplans
                                   : NIL;
+}
+
+std::span<PlanState*> BranchesOf(PlanState* node) {
+  if (auto* append = reinterpret_cast<AppendState*>(node); IsA(node, AppendState)) {
+    return {append->appendplans, static_cast<Size>(append->as_nplans)};
+  }
+  if (auto* merge = reinterpret_cast<MergeAppendState*>(node); IsA(node, MergeAppendState)) {
+    return {merge->mergeplans, static_cast<Size>(merge->ms_nplans)};
+  }
+  return {};
 }
 
 void WatchRuns(EState* executor) {

@@ -9,6 +9,8 @@ extern "C" {
 #include "nodes/extensible.h"
 }
 
+#include <span>
+
 namespace pgquorum::sharding {
 
 // What the planner tells such a node.
@@ -27,8 +29,9 @@ ReadAheadSpec SpecOf(const CustomScanState& node);
 void PlaceAbove(Plan& plan, Plan* source);
 // The select list of a node that returns the rows of its source.
 List* PassedColumns(const Plan* source);
-// Of an Append or MergeAppend; otherwise NIL.
+// Of an Append or MergeAppend; otherwise none.
 List* BranchesOf(Plan* plan);
+std::span<PlanState*> BranchesOf(PlanState* node);
 
 // A node of this executor has to be told of each run. Other plans are not searched for such nodes.
 void WatchRuns(EState* executor);

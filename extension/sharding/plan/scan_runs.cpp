@@ -95,10 +95,10 @@ List* RunsBelow(PlanState* node, const List* ways) {
 }
 
 // The scans share their snapshot, so the first can ask for all.
-void FetchRuns(const List* batch) {
+void LookupBatch::Fetch() const {
   List* lookups = NIL;
   PlanState* first = nullptr;
-  for (const List* runs : Each<List>(batch)) {
+  for (const List* runs : Each<List>(runs_)) {
     for (const ScanRun* run : Each<ScanRun>(runs)) {
       first = first != nullptr ? first : run->scan;
       lookups = lappend(lookups, run->lookup);
@@ -109,16 +109,24 @@ void FetchRuns(const List* batch) {
   }
 }
 
-void ExpectRuns(const List* runs) {
-  for (const ScanRun* run : Each<ScanRun>(runs)) {
+TupleTableSlot* LookupBatch::Take() {
+  EndTurn();
+  expected_ = is_used_up() ? NIL : static_cast<List*>(list_nth(runs_, rows_.taken()));
+  for (const ScanRun* run : Each<ScanRun>(expected_)) {
     ExpectLookup(run->scan, run->lookup);
+  }
+  return rows_.Take();
+}
+
+void LookupBatch::EndTurn() {
+  for (const ScanRun* run : Each<ScanRun>(std::exchange(expected_, NIL))) {
+    ExpectLookup(run->scan, nullptr);
   }
 }
 
-void WithdrawRuns(const List* runs) {
-  for (const ScanRun* run : Each<ScanRun>(runs)) {
-    ExpectLookup(run->scan, nullptr);
-  }
+void LookupBatch::Rescan(PlanState* source) {
+  size_ = first_size_;
+  rows_.Rescan(source);
 }
 
 }  // namespace pgquorum::sharding

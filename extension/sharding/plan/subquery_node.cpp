@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/subplan_calls.h"
 
 extern "C" {
+#include "access/relscan.h"
 #include "optimizer/tlist.h"
 }
 
@@ -55,6 +56,33 @@ List* SubqueriesToLookUp(const PlannedStmt* statement, List* conditions, List* t
   return subqueries;
 }
 
+bool IsSubqueryNode(const PlanState* node) {
+  return IsA(node, CustomScanState) &&
+         castNode(CustomScan, node->plan)->methods == SubqueryNodeMethods();
+}
+
+// The one scan that stands at the row which `node` has returned, or null.
+ScanState* ScanAt(PlanState* node) {
+  switch (node == nullptr ? T_Invalid : nodeTag(node)) {
+    case T_SeqScanState:
+    case T_SampleScanState:
+    case T_IndexScanState:
+    case T_IndexOnlyScanState:
+    case T_BitmapHeapScanState:
+    case T_TidScanState:
+    case T_TidRangeScanState:
+    case T_CustomScanState:
+      return reinterpret_cast<ScanState*>(node);
+    case T_ResultState:
+    case T_LimitState:
+      return ScanAt(outerPlanState(node));
+    case T_SubqueryScanState:
+      return ScanAt(castNode(SubqueryScanState, node)->subplan);
+    default:
+      return nullptr;
+  }
+}
+
 class SubqueryNode {
  public:
   void Enable(bool to_end) {
@@ -62,6 +90,7 @@ class SubqueryNode {
     // The guards get copies of rows, in another kind of slot than the source's.
     self.outeropsset = true;
     self.outeropsfixed = false;
+    FollowScan();
     const bool drained = to_end && SpecOf(state_).drained;
     if (subqueries_ == NIL && (drained || SpecOf(state_).allows_surplus)) {
       InContext(self.state->es_query_cxt, [&] {
@@ -73,11 +102,11 @@ class SubqueryNode {
       });
     }
     if (drained) {
-      first_size_ = size_ = kReadAheadRows;
+      rows_.ExpectDraining();
     }
   }
 
-  void Obey(const LimitState* limit) { limit_ = state_.ss.ps.qual == nullptr ? limit : nullptr; }
+  void Obey(const LimitState* limit) { limit_ = limit; }
 
   TupleTableSlot* Next() {
     PlanState* self = &state_.ss.ps;
@@ -87,14 +116,14 @@ class SubqueryNode {
       if (subqueries_ != NIL && rows_.is_used_up()) {
         ReadAhead();
       }
-      const List* runs = runs_ == NIL ? NIL : static_cast<List*>(list_nth(runs_, rows_.taken()));
       TupleTableSlot* row = subqueries_ != NIL ? rows_.Take() : ExecProcNode(source());
       if (TupIsNull(row)) {
+        ExecClearTuple(state_.ss.ss_ScanTupleSlot);
         return nullptr;
       }
-      ExpectRuns(runs);
+      ShowPosition(subqueries_ != NIL ? row->tts_tid : SourcePosition());
       TupleTableSlot* result = Evaluate(row);
-      WithdrawRuns(runs);
+      rows_.EndTurn();
       if (result != nullptr) {
         return result;
       }
@@ -103,7 +132,7 @@ class SubqueryNode {
   }
 
   void Rescan() {
-    size_ = first_size_;
+    ExecClearTuple(state_.ss.ss_ScanTupleSlot);
     read_ = 0;
     PassBoundDown();
     rows_.Rescan(source());
@@ -111,6 +140,31 @@ class SubqueryNode {
 
  private:
   PlanState* source() const { return state_.ss.ps.lefttree; }
+
+  // WHERE CURRENT OF does not look through a custom node, but takes it for a table's scan.
+  void FollowScan() {
+    scan_ = ScanAt(source());
+    ScanState* lowest = scan_;
+    while (lowest != nullptr && IsSubqueryNode(&lowest->ps)) {
+      lowest = ScanAt(outerPlanState(lowest));
+    }
+    state_.ss.ss_currentRelation = lowest != nullptr ? lowest->ss_currentRelation : nullptr;
+  }
+
+  ItemPointerData SourcePosition() const {
+    return scan_ == nullptr ? ItemPointerData{}
+           : IsA(scan_, IndexOnlyScanState)
+               ? castNode(IndexOnlyScanState, scan_)->ioss_ScanDesc->xs_heaptid
+               : scan_->ss_ScanTupleSlot->tts_tid;
+  }
+
+  void ShowPosition(ItemPointerData tid) const {
+    if (Relation table = state_.ss.ss_currentRelation) {
+      TupleTableSlot* position = ExecStoreAllNullTuple(state_.ss.ss_ScanTupleSlot);
+      position->tts_tid = tid;
+      position->tts_tableOid = table->rd_id;
+    }
+  }
 
   // Null if a condition rejects it.
   TupleTableSlot* Evaluate(TupleTableSlot* row) const {
@@ -157,18 +211,14 @@ class SubqueryNode {
   }
 
   void ReadAhead() {
-    rows_.Clear();
-    runs_ = NIL;
     if (read_ == 0) {
       PassBoundDown();
     }
-    while (TupleTableSlot* row =
-               rows_.size() < size_ && read_ != bound_ ? rows_.Read(source()) : nullptr) {
-      ++read_;
-      InContext(rows_.memory(), [&] { runs_ = lappend(runs_, RunsFor(row)); });
-    }
-    InContext(rows_.memory(), [&] { FetchRuns(runs_); });
-    size_ = Min(2 * size_, kReadAheadRows);
+    read_ += rows_.Read(source(), bound_ < 0 ? kReadAheadRows : bound_ - read_,
+                        [this](TupleTableSlot* row) {
+                          row->tts_tid = SourcePosition();
+                          return RunsFor(row);
+                        });
   }
 
   CustomScanState state_ = {};
@@ -176,14 +226,30 @@ class SubqueryNode {
   const LimitState* limit_ = nullptr;
   int64 bound_ = -1;  // of `read_`
   int64 read_ = 0;
-  int first_size_ = 1;
-  int size_ = 1;  // of the next batch
-  RowsAhead rows_;
-  List* runs_ = NIL;  // a list of runs for each row
+  ScanState* scan_ = nullptr;
+  LookupBatch rows_;
 };
 
 constexpr char kSubqueryName[] = "Distributed Subquery";
 using SubqueryMethods = ReadAheadMethods<SubqueryNode, kSubqueryName>;
+
+// Through the nodes that drop no row, as ExecSetTupleBound() goes.
+void AnnounceLimit(const LimitState* limit, PlanState* node) {
+  if (node == nullptr || node->qual != nullptr) {
+    return;
+  }
+  if (IsSubqueryNode(node)) {
+    reinterpret_cast<SubqueryNode*>(node)->Obey(limit);
+  }
+  if (IsSubqueryNode(node) || IsA(node, ResultState)) {
+    AnnounceLimit(limit, outerPlanState(node));
+  } else if (IsA(node, SubqueryScanState)) {
+    AnnounceLimit(limit, castNode(SubqueryScanState, node)->subplan);
+  }
+  for (PlanState* branch : BranchesOf(node)) {
+    AnnounceLimit(limit, branch);
+  }
+}
 
 }  // namespace
 
@@ -224,50 +290,6 @@ List* SubqueryWays(const PlannedStmt* statement, List* conditions, List* targets
   return ways;
 }
 
-void FilterAfterJoin(const PlannedStmt* statement, Join* join) {
-  // A Memoize may rely on inner_unique.
-  if (join->jointype != JOIN_INNER || (join->inner_unique && IsA(innerPlan(join), Memoize))) {
-    return;
-  }
-  for (int kept = 0; kept < list_length(join->joinqual); ++kept) {
-    if (List* moved = list_copy_tail(join->joinqual, kept);
-        SubqueryWays(statement, moved, NIL, true) != NIL) {
-      join->plan.qual = list_concat(moved, join->plan.qual);
-      join->joinqual = list_truncate(list_copy(join->joinqual), kept);
-      join->inner_unique = false;
-    }
-  }
-}
-
-void ProjectArguments(const PlannedStmt* statement, Agg* aggregate) {
-  Plan& plan = aggregate->plan;
-  List* arguments = NIL;
-  AnyInTree(list_make2(plan.targetlist, plan.qual), 0, [&](Node* node, int) {
-    const bool for_each_row = IsA(node, Aggref) && castNode(Aggref, node)->aggfilter == nullptr;
-    for (TargetEntry* argument :
-         Each<TargetEntry>(for_each_row ? castNode(Aggref, node)->args : NIL)) {
-      if (SubqueryWays(statement, NIL, list_make1(argument), true) != NIL) {
-        arguments = list_append_unique_ptr(arguments, argument);
-      }
-    }
-    return false;
-  });
-  if (arguments == NIL) {
-    return;
-  }
-  using ::Result;
-  Plan& projection = makeNode(Result)->plan;
-  PlaceAbove(projection, plan.lefttree);
-  projection.extParam = projection.allParam = plan.allParam;
-  projection.targetlist = PassedColumns(plan.lefttree);
-  for (TargetEntry* argument : Each<TargetEntry>(arguments)) {
-    projection.targetlist = add_to_flat_tlist(projection.targetlist, list_make1(argument->expr));
-    argument->expr = AsExpr(
-        makeVarFromTargetEntry(OUTER_VAR, tlist_member(argument->expr, projection.targetlist)));
-  }
-  plan.lefttree = &projection;
-}
-
 List* ReadFromOutput(List* expressions, Plan* source) {
   Node* rewritten = Substitute(expressions, 0, [source](Node* node, int) -> Node* {
     if (!IsColumn(node)) {
@@ -285,11 +307,10 @@ const CustomScanMethods* SubqueryNodeMethods() {
 }
 
 void EnableSubqueryBatches(PlanState* node, bool to_end) {
-  if (IsA(node, CustomScanState) &&
-      castNode(CustomScanState, node)->methods == &SubqueryMethods::kExec) {
+  if (IsSubqueryNode(node)) {
     reinterpret_cast<SubqueryNode*>(node)->Enable(to_end);
-  } else if (SubqueryNode* below = IsA(node, LimitState) ? SubqueryMethods::Below(node) : nullptr) {
-    below->Obey(castNode(LimitState, node));
+  } else if (IsA(node, LimitState)) {
+    AnnounceLimit(castNode(LimitState, node), outerPlanState(node));
   }
 }
 

@@ -1,6 +1,6 @@
 // The node "Distributed Subquery" takes over the select list and the last conditions of the node
 // below it. It reads that node's rows ahead, and fetches at once what the correlated subqueries
-// of its first condition, or else of the select list, will read. Batches grow as in lookup_node.h.
+// of its first condition, or else of the select list, will read.
 #pragma once
 
 #include "extension/sharding/plan/read_ahead.h"
@@ -11,10 +11,6 @@ namespace pgquorum::sharding {
 bool CanGiveUpExpressions(Plan* plan);
 // WaysToScans() of the subqueries that a node with these expressions would look up.
 List* SubqueryWays(const PlannedStmt* statement, List* conditions, List* targets, bool drained);
-// These two put subqueries where that node can take them: from the conditions of an inner join into
-// its filter, and from the arguments of aggregates that read all their input into a Result below.
-void FilterAfterJoin(const PlannedStmt* statement, Join* join);
-void ProjectArguments(const PlannedStmt* statement, Agg* aggregate);
 // Rewrites expressions of `source` for the node above it, and adds what they need to its output.
 List* ReadFromOutput(List* expressions, Plan* source);
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Correlated subqueries that the coordinator evaluates read their rows in batches, and nobody can tell."""
 from pgquorum_tap import main
+from pgquorum_tap.protocol import SYNC, Client, bind, execute, parse
 from pgquorum_tap.sharding import in_background
 from pgquorum_tap.tenants import EVENTS, in_batches, logging_groups, same_locks, second_sessions, tickets
 from pgquorum_tap.waiting import wait_for
@@ -53,9 +54,37 @@ def subqueries_run_in_batches(test, cluster):
     in_batches(cluster, twins, *queries)
     for query, plan in plans.items():
         assert "Distributed Subquery" in plan, (query, plan)
-    assert "top-N" in str(twins.spread(f"EXPLAIN ANALYZE SELECT {COUNT} FROM picks p ORDER BY topic LIMIT 5"))
     twins.script(f"SET plan_cache_mode = force_generic_plan; PREPARE q AS SELECT i, {COUNT} FROM picks p WHERE id > $1")
     in_batches(cluster, twins, "EXECUTE q (0)", "EXECUTE q (9)")
+
+
+def aggregates_with_filters_and_windows_run_them_in_batches(test, cluster):
+    twins = tickets(cluster, "summer", PICKS)
+    in_batches(
+        cluster, twins,
+        f"SELECT sum({FAILS}) FILTER (WHERE i % 6 > 0), array_agg({TITLE} ORDER BY i) FILTER (WHERE tenant > 1) FROM picks p",
+        f"SELECT id, count(*) FILTER (WHERE {COUNT} > 9) FROM picks p GROUP BY 1"
+        f" HAVING sum({FAILS}) FILTER (WHERE {COUNT} <> 7) > 0",
+        f"SELECT i, sum({COUNT}) OVER (PARTITION BY topic ORDER BY id), max({TITLE}) OVER () FROM picks p",
+        f"SELECT i, avg({FAILS}) FILTER (WHERE i <> 6) OVER (ORDER BY i ROWS BETWEEN 2 PRECEDING AND 1 FOLLOWING) FROM picks p")
+    twins.script(f"""
+        SELECT lag({FAILS}) OVER (ORDER BY i) FROM picks p WHERE i <= 6
+        SELECT sum({FAILS}) OVER (ORDER BY i ROWS BETWEEN 2 PRECEDING AND 1 PRECEDING) FROM picks p WHERE i <= 6
+        SELECT sum({FAILS}) OVER (ORDER BY i DESC ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING) FROM picks p WHERE i <= 6
+        SELECT sum({FAILS}) OVER (ROWS CURRENT ROW EXCLUDE CURRENT ROW) FROM picks p WHERE i <= 6
+        SELECT sum({FAILS}) OVER (ORDER BY i) FROM picks p ORDER BY i LIMIT 5
+        SELECT * FROM (SELECT sum({FAILS}) OVER w, rank() OVER w FROM picks p WINDOW w AS (ORDER BY i)) s WHERE rank < 5""")
+
+
+def a_limit_bounds_the_sort_below(test, cluster):
+    twins = tickets(cluster, "sorter", PICKS)
+    ordered = f"(SELECT topic, i, {COUNT} n FROM picks p ORDER BY 1, 2)"
+    for query in (f"{ordered} LIMIT 5", f"SELECT n + 1 FROM {ordered} s LIMIT 5", f"{ordered} UNION ALL {ordered} LIMIT 5",
+                  f"{ordered} UNION ALL {ordered} ORDER BY 1, 2 LIMIT 5 OFFSET 2"):
+        twins.script(query)
+        plan = str(twins.spread(f"EXPLAIN ANALYZE {query}"))
+        assert "Distributed Subquery" in plan and "top-N" in plan and "quicksort" not in plan, plan
+    twins.script(f"SELECT * FROM {ordered} s WHERE n % 7 = 1 LIMIT 5")
 
 
 def the_inner_side_may_be_a_join(test, cluster):
@@ -108,6 +137,32 @@ def cursors_and_merge_joins_keep_their_position(test, cluster):
         SELECT p.i, q.i FROM picks q LEFT JOIN picks p ON p.id = q.id AND {COUNT} > 2 WHERE q.id < 9""")
 
 
+def current_of_finds_the_row_that_a_portal_has_returned(test, cluster):
+    twins = tickets(cluster, "driver", PICKS + """
+        CREATE TABLE parent AS SELECT * FROM picks WHERE i < 7; CREATE TABLE child () INHERITS (parent);
+        INSERT INTO child SELECT * FROM picks WHERE i >= 7; CREATE INDEX ON picks (id, tenant);""")
+    info = twins.plain.connection.info
+    for table, query in (("picks", f"SELECT i, {COUNT} FROM picks p"),
+                         ("picks", f"SELECT {COUNT} FROM picks p ORDER BY id"),
+                         ("picks", f"SELECT {TITLE} FROM picks p WHERE {COUNT} > 3"),
+                         ("picks", f"SELECT {COUNT} FROM picks p WHERE i % 2 = 0"),
+                         ("picks", f"SELECT {COUNT} FROM (TABLE picks LIMIT 99) p"),
+                         ("parent", f"SELECT {COUNT} FROM parent p")):
+        deleted = {"plain": [], "spread": []}
+        for kind, rows in deleted.items():
+            client = Client(info.host, info.port, user="driver", database="postgres")
+            client.value(f"BEGIN; SET search_path = driver_{kind}; SET enable_sort = off")
+            client.ask(parse("", query), bind("", portal="c"), SYNC)
+            for _ in range(3):
+                client.ask(execute("c", 5), SYNC)
+                rows.append(client.value(f"DELETE FROM {table} WHERE CURRENT OF c RETURNING 'row ' || i"))
+            client.close()
+        assert deleted["plain"] == deleted["spread"] and deleted["plain"][-1].startswith("row"), (query, deleted)
+    in_batches(cluster, twins, f"SELECT i, {COUNT} FROM parent p",
+               f"BEGIN; DECLARE c NO SCROLL CURSOR WITH HOLD FOR SELECT i, {COUNT} FROM parent p; FETCH 200 FROM c")
+    twins.script("DELETE FROM parent WHERE CURRENT OF c RETURNING i\nCOMMIT\nFETCH ALL FROM c")
+
+
 def a_changed_row_gets_its_own_answer(test, cluster):
     for name, keys in (("waiter", {}), ("spreader", {"picks": "i"})):
         twins = tickets(cluster, name, PICKS, **keys)
@@ -127,4 +182,6 @@ def a_changed_row_gets_its_own_answer(test, cluster):
 
 
 main(subqueries_run_in_batches, the_inner_side_may_be_a_join, only_what_postgresql_evaluates_can_fail,
+     aggregates_with_filters_and_windows_run_them_in_batches, a_limit_bounds_the_sort_below,
+     current_of_finds_the_row_that_a_portal_has_returned,
      cursors_and_merge_joins_keep_their_position, a_changed_row_gets_its_own_answer, shared=logging_groups)
