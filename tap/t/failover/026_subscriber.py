@@ -1,15 +1,22 @@
 #!/usr/bin/python3
 """A cluster that subscribes to another server confirms only what a failover keeps."""
 import contextlib
+import re
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, major_version
 from pgquorum_tap.stock import StockCluster
+from pgquorum_tap.waiting import TimedOut
 
 ROWS = "SELECT count(*), sum(i) FROM {}"
 # Each has a table of its name. The stream and the parallel worker get a transaction above logical_decoding_work_mem.
 SUBSCRIPTIONS = {"plain": "streaming = off", "streamed": "streaming = on", "prepared": "two_phase = on",
                  **({"parallel": "streaming = parallel"} if major_version() >= 16 else {})}
+STATE = {"workers": "SELECT subname, usename, wait_event, received_lsn FROM pg_stat_subscription "
+                    "LEFT JOIN pg_stat_activity USING (pid)",
+         "tables": "SELECT srrelid::regclass, srsubstate FROM pg_subscription_rel",
+         "prepared": "SELECT gid, owner FROM pg_prepared_xacts",
+         "slots": "SELECT slot_name, active, confirmed_flush_lsn FROM pg_replication_slots WHERE slot_type = 'logical'"}
 
 
 def publisher_and_cluster(test):
@@ -29,8 +36,23 @@ def subscribe(publisher, cluster, name, options):
     cluster.sql(f"CREATE SUBSCRIPTION {name} CONNECTION %s PUBLICATION {name} WITH ({options})", [publisher.node_url("node1")])
 
 
+@contextlib.contextmanager
+def state_on_timeout(*servers):
+    try:
+        yield
+    except TimedOut as late:
+        lines = [str(late)]
+        for server in servers:
+            with contextlib.suppress(*NOT_YET):
+                lines += [f"{server.name} {name}: {rows}" for name, query in STATE.items() if (rows := server.sql(query))]
+            errors = {node: re.findall("ERROR: +(.*)", server.log_since(node))[-1:] for node in server.nodes}
+            lines.append(f"{server.name} last errors: {errors}")
+        raise TimedOut("\n".join(lines)) from None
+
+
 def await_true(server, query, node=None):
-    wait_for(lambda: server.value(query, node=node), query, errors=NOT_YET)
+    with state_on_timeout(server):
+        wait_for(lambda: server.value(query, node=node), query, errors=NOT_YET)
 
 
 def await_ready(cluster):
@@ -44,8 +66,12 @@ def await_waiting(cluster, primary, count):
 
 
 def await_equal(publisher, cluster, table):
-    wait_for(lambda: cluster.sql(ROWS.format(table)) == publisher.sql(ROWS.format(table)), f"{table} has every row",
-             errors=NOT_YET)
+    def equal():
+        arrived, published = cluster.sql(ROWS.format(table)), publisher.sql(ROWS.format(table))
+        assert arrived == published, f"{arrived} of {published}"
+        return True
+    with state_on_timeout(cluster, publisher):
+        wait_for(equal, f"{table} has every row", errors=(AssertionError, *NOT_YET))
 
 
 def await_confirmed(publisher):
@@ -64,15 +90,17 @@ def rows_without_a_quorum_come_again_after_a_failover(_, servers):
     for name, options in SUBSCRIPTIONS.items():
         subscribe(publisher, cluster, name, f"{options}, copy_data = false")
     # COMMIT PREPARED passes no commit hook, whoever owns the subscription.
-    subscribe(publisher, cluster, "owned", "two_phase = on, copy_data = false")
+    subscribe(publisher, cluster, "owned", "two_phase = on, copy_data = false, enabled = false")
     cluster.sql("ALTER TABLE owned OWNER TO owner; ALTER SUBSCRIPTION owned OWNER TO owner; ALTER ROLE owner NOSUPERUSER;"
                 f"GRANT SELECT ON owned TO {cluster.owner_role}")
     if major_version() >= 16:
         cluster.sql("ALTER SUBSCRIPTION owned SET (password_required = false)")
+    # Only now: a worker that starts while the owner changes keeps the former role, and the next may not commit what it prepared.
+    cluster.sql("ALTER SUBSCRIPTION owned ENABLE")
     names = [*SUBSCRIPTIONS, "owned"]
     await_ready(cluster)
     publisher.sql("BEGIN; INSERT INTO owned VALUES (1); PREPARE TRANSACTION 'early'")
-    await_true(cluster, "SELECT count(*) > 0 FROM pg_prepared_xacts")
+    await_true(cluster, "SELECT count(*) > 0 FROM pg_prepared_xacts WHERE owner = 'owner'")
     cluster.await_healthy()
     await_confirmed(publisher)
 
