@@ -143,6 +143,15 @@ def _check_server_assertions():
                 assert not traps, f"{log}: {traps[0]}"
 
 
+def _digest(error):
+    """Where in the test file it was raised, and how it begins. CI reports show only the 20 lines before "not ok"."""
+    script = pathlib.Path(sys.argv[0]).name
+    places = [f"{script}:{frame.lineno}: {frame.line}" for frame in traceback.extract_tb(error.__traceback__)
+              if pathlib.Path(frame.filename).name == script]
+    message = "".join(traceback.format_exception_only(error)).splitlines()
+    return "\n".join(["--- what failed", *places[-5:], *message[:12]])
+
+
 def _run_one(number, function, shared):
     name = function.__name__
     test = Test(name)
@@ -159,12 +168,13 @@ def _run_one(number, function, shared):
         test.note(f"{name}: {time.monotonic() - began:.0f} s")
     except Skip as reason:
         result = f"ok {number} - {name} # SKIP {reason}"
-    except Exception:  # pylint: disable=broad-except
+    except Exception as error:  # pylint: disable=broad-except
         test.note(traceback.format_exc())
         test.keep_logs()
         result = f"not ok {number} - {name}"
         if shared is not None:
             shared.keep_logs()
+        test.note(_digest(error))
     finally:
         try:
             test.close()
