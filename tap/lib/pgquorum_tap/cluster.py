@@ -361,10 +361,12 @@ class Cluster:
                     os.kill(pid, number)
         return found
 
-    def freeze_walsenders(self, node, title="walsender"):
-        """Stops them while they sleep, and returns their process ids. One that was stopped at work could hold a lock
-        that the consensus worker needs, and so cause a failover."""
-        asleep = "SELECT count(*) FROM pg_stat_activity WHERE pid = ANY (%s) AND wait_event_type IN ('Activity', 'Client')"
+    def freeze(self, node, title):
+        """Stops the processes with this title while they sleep, and returns their process ids. One that was stopped at work
+        could hold a lock that sessions or the consensus worker need, and so hang the test or cause a failover."""
+        asleep = ("SELECT count(*) FROM pg_stat_activity WHERE pid = ANY (%s) AND "
+                  "(wait_event_type IN ('Activity', 'Client', 'Extension') OR "
+                  "wait_event IN ('CheckpointWriteDelay', 'RecoveryRetrieveRetryInterval'))")
 
         def frozen_asleep():
             # Such a lock stops logins and queries too: so the session is there before, and gets only a moment.
@@ -372,14 +374,17 @@ class Cluster:
                 cursor = session.cursor()
                 cursor.execute(asleep, ([0],))
                 pids = self.signal_processes(node, title, signal.SIGSTOP)
-                wait_for(lambda: all(map(is_stopped, pids)), "the WAL senders stop")
+                wait_for(lambda: all(map(is_stopped, pids)), f"each {title} stops")
                 with contextlib.suppress(TimeoutError, psycopg2.OperationalError):
                     pool.submit(cursor.execute, asleep, (pids,)).result(timeout=0.1)
                     if cursor.fetchone() == (len(pids),):
                         return pids
                 self.signal_processes(node, title, signal.SIGCONT)
             return None
-        return wait_for(frozen_asleep, f"the WAL senders of {node} are frozen in their sleep", 60, (psycopg2.OperationalError,))
+        return wait_for(frozen_asleep, f"each {title} of {node} is frozen in its sleep", 60, (psycopg2.OperationalError,))
+
+    def freeze_walsenders(self, node, title="walsender"):
+        return self.freeze(node, title)
 
     def write_without_standbys(self, node, statement):
         """A statement that is committed on this node alone: its walsenders are frozen before, so that nobody receives

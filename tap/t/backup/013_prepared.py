@@ -15,7 +15,7 @@ PHASE = "SELECT phase FROM pg_stat_progress_basebackup"
 def its_state_file_is_ahead_of_the_checkpoint(test):
     cluster = test.cluster(nodes=1, settings={"max_prepared_transactions": 2, "wal_keep_size": "1GB"})
     home, data = own(test.directory(), cluster.account), cluster.nodes["node1"].data
-    cluster.signal_processes("node1", "checkpointer", signal.SIGSTOP)
+    cluster.freeze("node1", "checkpointer")
     backup = subprocess.Popen([bindir() / "pgquorum", "backup", "full", "--data", data, "--output", home / "file"])
     test.on_end(backup.kill)
     await_rows(cluster, PHASE, [("waiting for checkpoint to finish",)])

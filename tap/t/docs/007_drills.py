@@ -71,7 +71,7 @@ def a_node_is_cut_off(test):
 def with_progress(cluster, *words, env):
     """The copy waits for a checkpoint until the terminal has said so."""
     primary = cluster.await_primary()
-    cluster.signal_processes(primary, "checkpointer", signal.SIGSTOP)
+    cluster.freeze(primary, "checkpointer")
     try:
         terminal = Terminal(*words, env=env)
         terminal.await_text("\r\033[Kwaiting for checkpoint to finish")

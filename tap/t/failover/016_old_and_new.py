@@ -36,7 +36,9 @@ def the_primary_dies_in_asynchronous_mode(test, cluster):
 
 
 def sender_of(cluster, primary, node):
-    return cluster.value("SELECT pid FROM pg_stat_replication WHERE application_name LIKE %s", (f"{node}.%",), primary)
+    """A part of its process title."""
+    port = cluster.value("SELECT client_port FROM pg_stat_replication WHERE application_name LIKE %s", (f"{node}.%",), primary)
+    return f"({port})"
 
 
 def the_preferred_node_fetches_what_it_lacks(test, cluster):
@@ -49,7 +51,7 @@ def the_preferred_node_fetches_what_it_lacks(test, cluster):
     cluster.await_caught_up()
 
     def fault(old):
-        os.kill(sender_of(cluster, old, preferred), signal.SIGSTOP)
+        cluster.freeze_walsenders(old, sender_of(cluster, old, preferred))
         cluster.sql("INSERT INTO ahead SELECT repeat('x', 1000) FROM generate_series(1, 2000)", node=old)
         cluster.kill(old)
     result = write_through(cluster, fault, recover=cluster.start)

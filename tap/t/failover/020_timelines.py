@@ -118,8 +118,8 @@ def a_half_received_segment_hides_nothing(_test, cluster):
     cluster.sql("INSERT INTO t SELECT 'in the first segment' FROM generate_series(1, 1000)")
     cluster.await_caught_up()
     had = cluster.value("SELECT pg_last_wal_replay_lsn()::text", node=node)
-    cluster.signal_processes(node, "checkpointer", signal.SIGSTOP)  # no restart point behind the fork
-    cluster.signal_processes(node, "background writer", signal.SIGSTOP)
+    cluster.freeze(node, "checkpointer")  # no restart point behind the fork
+    cluster.freeze(node, "background writer")
     switch_over(cluster, heir)
     cluster.await_healthy()
     cluster.await_caught_up()

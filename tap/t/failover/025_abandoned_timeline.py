@@ -53,7 +53,7 @@ def fail_over(cluster, informed, beyond, lagging=False):
     since = {node: cluster.log_size(node) for node in standbys}
     fork = max(replayed(cluster, node) for node in standbys) + beyond
     for node in standbys[informed]:
-        cluster.signal_processes(node, "startup", signal.SIGSTOP)  # it must not ask the old primary for that timeline
+        cluster.freeze(node, "startup")  # it must not ask the old primary for that timeline
         announce_timeline(cluster, node, parent, fork, first_page=not beyond)
     wait_for(lambda: cluster.value("SELECT leader FROM system.raft_status", node=standbys[0]) in standbys, "a standby leads")
     cluster.sql("SELECT system.resume_failover()", node=standbys[0])

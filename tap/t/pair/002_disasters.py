@@ -97,7 +97,7 @@ def without_its_standby_a_cluster_fails_over_but_asks_after_an_outage(test):
 
 def a_switchover_to_a_dead_cluster_is_called_off(test):
     pair, west, east = paired(test, (1, 1))
-    west.signal_processes("node1", "checkpointer", signal.SIGSTOP)
+    west.freeze("node1", "checkpointer")
     assert dr(east, "node1", "switchover", "--timeout", 1, check=False).returncode != 0
     await_rows(west, "SELECT switching FROM system.dr_status", [(True,)], "node1")
     east.kill("node1")

@@ -73,7 +73,7 @@ def a_table_is_taken_out_while_it_is_written(_test, sites):
 def a_site_is_lost(_test, sites):
     """node3 reaches nobody. The others go on without it, and its number is not given again. What it had sent to node1 only
     comes to node2 as well."""
-    sites.signal_processes("node2", "pgquorum replication from site 3", signal.SIGSTOP)
+    sites.freeze("node2", "pgquorum replication from site 3")
     sites.at("node3", "INSERT INTO t VALUES (31, 'told to node1'); UPDATE t SET v = 'told to node1' WHERE id = 1")
     sites.at("node3", "DELETE FROM t WHERE id = 2")
     sites.await_value("node1", "SELECT count(*) FROM t WHERE id = 2", 0)

@@ -42,7 +42,7 @@ def each_stage_shows_its_lag(_test, sites):
     alerts = "SET ROLE pgquorum_monitor; SELECT count(*) FROM system.replication_alerts WHERE alert = 'lag'"
     sites.replicate("CREATE TABLE slow (id int PRIMARY KEY)", "slow")
     # Nothing arrives.
-    worker, = sites.signal_processes("node2", APPLIES, signal.SIGSTOP)
+    worker, = sites.freeze("node2", APPLIES)
     sites.at("node1", "INSERT INTO slow VALUES (-1)")
     sites.await_value("node1", alerts, 1)
     assert sites.value(stats.format("least(write_lag_ms, flush_lag_ms) > 4000 AND write_lsn < sent_lsn"), node="node1")
@@ -89,7 +89,7 @@ def a_decoder_that_dies_inside_of_a_transaction(test, sites):
 
 def a_server_that_dies_with_changes_that_nobody_took(_test, sites):
     for kill in ("postmaster", "decoder"):
-        sites.signal_processes("node2", APPLIES, signal.SIGSTOP)
+        sites.freeze("node2", APPLIES)
         connection = sites.connect("node1")
         with connection.cursor() as cursor:
             for i in range(1, 501):
@@ -109,7 +109,7 @@ def a_server_that_dies_with_changes_that_nobody_took(_test, sites):
 def a_backlog_is_one_session(_test, sites):
     """Most batches end inside of a transaction; those before it are acknowledged all the same."""
     size = sites.log_size("node1")
-    sites.signal_processes("node1", DECODES, signal.SIGSTOP)
+    sites.freeze("node1", DECODES)
     with sites.admin("node1").cursor() as cursor:
         cursor.execute("SET synchronous_commit = off")
         cursor.execute("DO $$ BEGIN FOR i IN 1 .. 5000 LOOP INSERT INTO t VALUES (i, md5(i::text)); COMMIT; END LOOP; END $$")
@@ -162,7 +162,7 @@ def transactions_of_one_batch_fail(_test, sites):
                       " $$BEGIN RAISE 'not here' USING ERRCODE = 'check_violation'; END$$;"
                       "CREATE TRIGGER refuse BEFORE INSERT ON t FOR EACH ROW WHEN (NEW.id < 0) EXECUTE FUNCTION refuse();"
                       "ALTER TABLE t ENABLE ALWAYS TRIGGER refuse")
-    decoder, = sites.signal_processes("node1", DECODES, signal.SIGSTOP)
+    decoder, = sites.freeze("node1", DECODES)
     for row in (-1, -2, -3, 1):
         sites.at("node1", f"INSERT INTO t VALUES ({row})")
     os.kill(decoder, signal.SIGCONT)
@@ -184,7 +184,7 @@ def fill(sites, megabytes, first):
 
 def writers_slow_down_for_a_slow_site(_test, sites):
     compress(sites, "none")
-    sites.signal_processes("node2", APPLIES, signal.SIGSTOP)
+    sites.freeze("node2", APPLIES)
     fill(sites, 29, 1)
     sites.await_value("node1", "SELECT write_delay_ms > 20 FROM system.replication_spool", True)
     connection = sites.connect("node1")

@@ -27,7 +27,7 @@ def lose(sites, node):
 
 def hold(sites, node, lost):
     """`node` takes nothing more from the site `lost`."""
-    worker, = sites.signal_processes(node, f"pgquorum replication from site {lost}", signal.SIGSTOP)
+    worker, = sites.freeze(node, f"pgquorum replication from site {lost}")
     return worker
 
 

@@ -13,7 +13,7 @@ def what_follows_it_is_applied(test):
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY)", "t")
     sites.witness("node2", "INSERT ON t", "id", first="PERFORM 1 / NEW.id;")
     sites.settle()
-    decoder, = sites.signal_processes("node1", "pgquorum replication decoder", signal.SIGSTOP)
+    decoder, = sites.freeze("node1", "pgquorum replication decoder")
     # Batches without changes have come already: this leaves no trace of them.
     sites.stop("node2", "immediate")
     shutil.rmtree(sites.nodes["node2"].data / "pgquorum_spool")

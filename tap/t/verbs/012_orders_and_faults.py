@@ -115,7 +115,7 @@ def a_drained_node_is_not_promoted(test, cluster):
 def a_failover_that_does_not_end_is_in_the_history(test, cluster):
     old, (target, stuck) = cluster.await_primary(), cluster.standbys()
     history = "SELECT outcome, success, triggered_by, detection_ms >= 0 FROM system.failover_history LIMIT "
-    frozen = cluster.signal_processes(stuck, "startup", signal.SIGSTOP)  # it cannot pledge
+    frozen = cluster.freeze(stuck, "startup")  # it cannot pledge
     cluster.kill(old)
     await_rows(cluster, history + "1", [("running", None, "automatic", True)], target)
     refused("08007", "in time", cluster, cluster.account, target, "force_failover(%s, timeout => '2 s')", target)
