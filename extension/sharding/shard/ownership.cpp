@@ -73,13 +73,15 @@ bool IsAsOldAsItsTable(Oid table) {
   return mark != nullptr && strcmp(mark, "as old as its table") == 0;
 }
 
-void RequireSeen(TransactionId change, Snapshot snapshot, const char* detail) {
-  if (snapshot != nullptr && !TransactionIdIsCurrentTransactionId(change) &&
-      XidInMVCCSnapshot(change, snapshot)) {
-    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                    errmsg("the snapshot is too old for a distributed table"),
-                    errdetail_internal("%s", detail), errhint("Run the transaction again.")));
-  }
+bool Misses(Snapshot snapshot, TransactionId change) {
+  return snapshot != nullptr && !TransactionIdIsCurrentTransactionId(change) &&
+         XidInMVCCSnapshot(change, snapshot);
+}
+
+void RaiseTooOld(const char* detail) {
+  ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                  errmsg("the snapshot is too old for a distributed table"),
+                  errdetail_internal("%s", detail), errhint("Run the transaction again.")));
 }
 
 }  // namespace
@@ -99,9 +101,11 @@ void RequireServed(Oid table, int chunk, Snapshot snapshot) {
   }
   const bool reference = chunk == kReferenceChunk || get_rel_name(table)[0] == 'r';
   const TransactionId arrival = reference ? FrozenTransactionId : ArrivalOf(chunk);
-  RequireSeen(arrival, snapshot, "One of its chunks has come to this shard group since.");
-  if (!IsAsOldAsItsTable(table)) {
-    RequireSeen(CreationOf(table), snapshot, "The table has been distributed or rewritten since.");
+  if (Misses(snapshot, arrival)) {
+    RaiseTooOld("One of its chunks has come to this shard group since.");
+  }
+  if (Misses(snapshot, CreationOf(table)) && !IsAsOldAsItsTable(table)) {
+    RaiseTooOld("The table has been distributed or rewritten since.");
   }
   if (!TransactionIdIsCurrentTransactionId(arrival)) {
     passed = {table, g_checking_transaction};

@@ -5,7 +5,7 @@ import os
 import pathlib
 
 from pgquorum_tap import main
-from pgquorum_tap.sharding import Session, await_lock_waits, in_background
+from pgquorum_tap.sharding import AdminSession, Session, await_lock_waits, in_background
 from pgquorum_tap.tenants import logging_groups, requests
 from pgquorum_tap.twins import Twins
 
@@ -74,6 +74,14 @@ def a_new_partition_is_empty_for_an_older_snapshot(test, cluster):
         reader("ROLLBACK")
 
 
+def a_newer_snapshot_reads_no_comment(test, cluster):
+    Twins(cluster, "skimmer", "CREATE TABLE items AS SELECT generate_series(1, 20) id", {"items": "id"}, chunks=2)
+    holder = AdminSession(cluster.groups["shard1"])
+    with contextlib.closing(holder.connection):
+        holder("BEGIN; LOCK pg_description")
+        assert session_of(cluster, "skimmer")("SET lock_timeout = '5s'; SELECT count(*) FROM items") == [(20,)]
+
+
 def only_known_words_let_a_trigger_run_ahead(test, cluster):
     stamp = "CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {}; RETURN NEW; END$$".format
     twins = Twins(cluster, "wordy", f"""CREATE TABLE items (tenant int, id int, data text, PRIMARY KEY (tenant, id));
@@ -90,4 +98,4 @@ def only_known_words_let_a_trigger_run_ahead(test, cluster):
 
 
 main(other_stop_words_change_no_result, a_waiting_query_finds_an_attached_partition, only_known_words_let_a_trigger_run_ahead,
-     a_new_partition_is_empty_for_an_older_snapshot, shared=logging_groups)
+     a_new_partition_is_empty_for_an_older_snapshot, a_newer_snapshot_reads_no_comment, shared=logging_groups)
