@@ -203,48 +203,40 @@ class Resolver final : public ResolverHost {
     // A server reports a failed login in its own encoding.
     const bool readable =
         *reason != '\0' && pg_verifymbstr(reason, static_cast<int>(strlen(reason)), true);
-    AskHere("SELECT " +
-            RecordContactCall(group, nullptr, link.timeline() == 0 && readable ? reason : nullptr));
+    RecordContact(group, nullptr, link.timeline() == 0 && readable ? reason : nullptr);
   }
 
-  static std::string RecordContactCall(int group, const char* watermark, const char* refusal) {
+  static bool RecordContact(int group, const char* watermark, const char* refusal) {
     const auto literal = [](const char* value) -> const char* {
       return value == nullptr ? "NULL" : quote_literal_cstr(value);
     };
-    return psprintf("pgquorum_internal.record_shard_contact(%d, %s, %s)", group, literal(watermark),
-                    literal(refusal));
+    return AskHere(psprintf("SELECT pgquorum_internal.record_shard_contact(%d, %s, %s)", group,
+                            literal(watermark), literal(refusal)))
+        .has_value();
   }
 
-  // It answers after its quorum has the watermark, so no failover takes it back. The answer of a
-  // group of release 0.2.0 is empty.
-  std::optional<std::string> AdvanceWatermark(int group, TimestampTz written) {
+  // It is recorded here only after the group's quorum has it, so no failover takes it back.
+  bool AdvanceWatermark(int group, TimestampTz written) {
     if (links_[group].level() < GroupLevel::kObjects) {
-      std::optional<std::string> function =
+      const std::optional<std::string> function =
           Ask(group, "SELECT pg_catalog.to_regproc('pgquorum_internal.shard_advance_watermark')");
       if (!function || function->empty()) {
-        return function;
+        return function.has_value();  // a group of release 0.2.0 has no watermark
       }
     }
     // Only the time of the write is demanded, so that a dump which began after it suffices.
     const int64 age_us = std::max<int64>(GetCurrentTimestamp() - written, 0);
-    return Ask(group, "SELECT pgquorum_internal.shard_advance_watermark() - interval '1 us' * " +
-                          std::to_string(age_us));
+    const std::optional<std::string> watermark =
+        Ask(group, "SELECT pgquorum_internal.shard_advance_watermark() - interval '1 us' * " +
+                       std::to_string(age_us));
+    return watermark && (watermark->empty() || RecordContact(group, watermark->c_str(), nullptr));
   }
 
-  // One commit records them all.
+  // Each in its own commit, so that a locked row holds back only its group.
   void AdvanceWatermarks(GroupSet groups) {
-    std::map<int, int64_t> covered;
-    std::string calls;
     for (const int group : has_contacts_ ? groups : GroupSet()) {
-      const int64_t written = SlotOfGroup(group).written_us;
-      if (const auto watermark = written == 0 ? std::nullopt : AdvanceWatermark(group, written)) {
-        covered[group] = written;
-        calls +=
-            watermark->empty() ? "" : ", " + RecordContactCall(group, watermark->c_str(), nullptr);
-      }
-    }
-    if (calls.empty() || AskHere("SELECT true" + calls)) {
-      for (auto& [group, written] : covered) {
+      if (int64_t written = SlotOfGroup(group).written_us;
+          written != 0 && AdvanceWatermark(group, written)) {
         SlotOfGroup(group).written_us.compare_exchange_strong(written, 0);
       }
     }

@@ -30,12 +30,16 @@ def copy_database(cluster, name):
     wait_for(copied, "the database is copied", errors=psycopg2.errors.ObjectInUse)
 
 
+def await_watermark(cluster, after):
+    wait_for(lambda: AdminSession(cluster)("SELECT 1 FROM pgquorum_internal.shard_contact WHERE watermark > %s", (after,)),
+             "the watermark is recorded")
+
+
 def write_and_await_watermark(cluster):
     cluster.sql("INSERT INTO t VALUES (2)")
     now = cluster.value("SELECT now()")
     cluster.sql("UPDATE t SET id = id")
-    wait_for(lambda: AdminSession(cluster)("SELECT 1 FROM pgquorum_internal.shard_contact WHERE watermark > %s", (now,)),
-             "the watermark is recorded")
+    await_watermark(cluster, now)
 
 
 def await_refusal(cluster, text):
@@ -146,6 +150,15 @@ def a_standbys_commit_counts_before_its_watermark(test):
     assert cluster.value(COUNT) == 2
 
 
+def a_locked_watermark_holds_no_other_back(test):
+    cluster = test.cluster(Sharded)
+    cluster.sql("CREATE TABLE t (id int); SELECT system.create_reference_table('t')")  # each write goes to both groups
+    holder = AdminSession(cluster)
+    holder("BEGIN")
+    wait_for(lambda: holder("SELECT FROM pgquorum_internal.shard_contact LIMIT 1 FOR UPDATE"), "one row is locked")
+    write_and_await_watermark(cluster)
+
+
 def new_wal_does_not_hide_a_lost_commit(test):
     cluster, group = with_a_table(test)
     write_and_await_watermark(cluster)
@@ -193,4 +206,5 @@ def a_standby_cluster_is_no_copy(test):
 
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
      a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
-     a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit, a_standbys_commit_counts_before_its_watermark)
+     a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit, a_standbys_commit_counts_before_its_watermark,
+     a_locked_watermark_holds_no_other_back)
