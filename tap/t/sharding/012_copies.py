@@ -5,10 +5,11 @@ import contextlib
 import psycopg2
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.clocks import CoordinatorClocks
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.coordinators import Coordinators
 from pgquorum_tap.pair import paired
-from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded
+from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded, await_lock_waits
 
 ADOPT = "SELECT system.adopt_shard_groups(%s)"
 COUNT = "SELECT count(*) FROM t"
@@ -159,6 +160,25 @@ def a_locked_watermark_holds_no_other_back(test):
     write_and_await_watermark(cluster)
 
 
+def a_commit_counts_after_the_clock_steps_back(test):
+    cluster = test.cluster(CoordinatorClocks, groups=1)
+    cluster.stop("node1")
+    cluster.start("node1")
+    cluster.await_available()
+    cluster.sql(TABLE)
+    write_and_await_watermark(cluster)
+    group = cluster.groups["shard1"]
+    writer, holder = AdminSession(cluster), AdminSession(group)
+    holder("BEGIN; SELECT FROM pgquorum_internal.shard_identity FOR UPDATE")
+    writer("INSERT INTO t VALUES (3)")
+    await_lock_waits(group)  # the resolver, with a watermark that covers only that commit
+    now = group.value("SELECT now()")
+    cluster.set_clock(-600, "node1")
+    assert writer("INSERT INTO t VALUES (4) RETURNING now() < %s", (now,)) == [(True,)]
+    holder("ROLLBACK")
+    await_watermark(cluster, now)
+
+
 def new_wal_does_not_hide_a_lost_commit(test):
     cluster, group = with_a_table(test)
     write_and_await_watermark(cluster)
@@ -207,4 +227,4 @@ def a_standby_cluster_is_no_copy(test):
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
      a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
      a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit, a_standbys_commit_counts_before_its_watermark,
-     a_locked_watermark_holds_no_other_back)
+     a_locked_watermark_holds_no_other_back, a_commit_counts_after_the_clock_steps_back)
