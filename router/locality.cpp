@@ -20,8 +20,8 @@ double Tolerance(double fair) {
 }  // namespace
 
 void OfferedLoad::Sample(std::optional<uint64_t> total) {
-  const std::optional<uint64_t> earlier = std::exchange(total_, total);
-  const uint64_t added = earlier && total && *total > *earlier ? *total - *earlier : 0;
+  const uint64_t earlier = std::exchange(total_, total.value_or(0));
+  const uint64_t added = earlier != 0 && total_ > earlier ? total_ - earlier : 0;
   requests_ += static_cast<uint32_t>(added) - requests_ / kDecayTicks;
 }
 

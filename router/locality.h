@@ -13,10 +13,12 @@ class OfferedLoad {
  public:
   // At each tick, with NodeStatus::spread_requests if the node is connected.
   void Sample(std::optional<uint64_t> total);
+  // The server decides: its total starts at 1, and is 0 unless standbys coordinate.
+  bool is_counted() const { return total_ != 0; }
   int64_t requests() const { return static_cast<int64_t>(requests_); }
 
  private:
-  std::optional<uint64_t> total_;
+  uint64_t total_ = 0;
   double requests_ = 0;
 };
 

@@ -178,12 +178,13 @@ void Pools::ShareFollowedTables(const std::vector<uint32_t>& tables) {
 
 // Its own count comes back by the same way as the others', and so is as old.
 void Pools::ShareOfferedLoad() {
-  if (const uint64_t count = std::exchange(spread_requests_, 0);
-      count != 0 && !view_.own().congested()) {
-    view_.own().Tell(Topic::kSpread, count);
-  }
+  const uint64_t count = std::exchange(spread_requests_, 0);
   for (const auto& [id, link] : view_.links()) {
-    nodes_[id].offered.Sample(link->status().value_or(NodeStatus()).spread_requests);
+    OfferedLoad& offered = nodes_[id].offered;
+    offered.Sample(link->status().value_or(NodeStatus()).spread_requests);
+    if (count != 0 && link.get() == &view_.own() && offered.is_counted() && !link->congested()) {
+      link->Tell(Topic::kSpread, count);
+    }
   }
 }
 

@@ -158,7 +158,7 @@ class ControlSession {
       shmem::WakeControlSessions();
     } else if (topic == Topic::kFollowed) {
       AnswerFollowedTables(payload);
-    } else if (topic == Topic::kSpread && sharding::StandbysCoordinate()) {
+    } else if (topic == Topic::kSpread) {
       shmem::RouterMemory().spread_requests += Decode<uint64_t>(payload).value_or(0);
     } else if (topic == Topic::kAnswer) {
       DeliverAnswer(payload);
@@ -193,7 +193,9 @@ class ControlSession {
     if (std::exchange(status_, without_position) != without_position || now >= heartbeat_ns_) {
       heartbeat_ns_ = now + kHeartbeatNs;
       status.position = CurrentPosition();
-      status.spread_requests = shmem::RouterMemory().spread_requests.load();
+      // Zero tells the routers that nothing is counted (router/locality.h).
+      status.spread_requests =
+          sharding::StandbysCoordinate() ? 1 + shmem::RouterMemory().spread_requests : 0;
       if (status.standby) {
         status.horizon = HorizonOfReaders();
         status.replay_waits = shmem::RouterMemory().replay_held_by != 0;

@@ -69,6 +69,18 @@ TEST_F(LocalityTest, OnlyASurplusLeavesItsNodeAsTheLoadShifts) {
   Expect({0, 0, 0, 160}, {40, 40, 40, 40}, 120);
 }
 
+TEST(OfferedLoad, TheServerSaysWhetherItIsCounted) {
+  OfferedLoad load;
+  load.Sample(std::nullopt);  // release 0.2.0
+  EXPECT_FALSE(load.is_counted());
+  load.Sample(0);  // Cache Fusion
+  EXPECT_FALSE(load.is_counted());
+  load.Sample(5000);  // from an earlier time in which standbys coordinated
+  EXPECT_TRUE(load.is_counted());
+  load.Sample(5007);
+  EXPECT_EQ(load.requests(), 7);
+}
+
 TEST_F(LocalityTest, WeightsHold) {
   topology_.nodes[0].weight = 5;
   Expect({40, 40, 40, 40}, {100, 20, 20, 20}, 60);
