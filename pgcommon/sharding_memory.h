@@ -48,6 +48,8 @@ struct CoordinatorSlot {
   std::atomic<int64_t> victim_began_us;
   std::atomic<uint64_t> unreachable;  // a GroupSet
   std::atomic<uint64_t> revoked;      // a GroupSet: no standby knows their catalog versions
+  // The Raft id of the standby whose report the resolver waits for; 0: none.
+  std::atomic<uint64_t> awaited_standby;
   std::array<GroupSlot, kMaxGroups> groups;
 
   // For metrics and alerts.

@@ -6,6 +6,7 @@
 #include "extension/sharding/session/participant.h"
 #include "extension/sharding/session/remote_error.h"
 #include "extension/sharding/shard/server.h"
+#include "extension/sharding/standby/reports.h"
 #include "extension/sharding/standby/revocation.h"
 #include "extension/sharding/table/access_method.h"
 #include "pgcommon/exact_text.h"
@@ -165,9 +166,17 @@ PGQUORUM_FUNCTION(pgquorum_group_status) {
   if (RecoveryInProgress() || OwnSlot().resolver_pid == 0) {
     return TextOrNull(fcinfo, "unknown");
   }
+  // It has just answered, so it must not be given up as unavailable.
+  if (PendingCheck(group) != nullptr) {
+    return TextOrNull(fcinfo, "resolving");
+  }
   return TextOrNull(fcinfo, GroupSet{OwnSlot().unreachable}.Has(group) ? "unavailable"
                             : IsSettled(group)                         ? "available"
                                                                        : "resolving");
+}
+
+PGQUORUM_FUNCTION(pgquorum_pending_check) {
+  return TextOrNull(fcinfo, PendingCheck(GroupArgument(fcinfo)));
 }
 
 // A new group has no branches, and the resolver does not see it before the commit.

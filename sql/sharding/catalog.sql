@@ -138,6 +138,10 @@ CREATE FUNCTION pgquorum_internal.coordinator_state() RETURNS text
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_coordinator_state';
 CREATE FUNCTION pgquorum_internal.group_status(group_id integer) RETURNS text STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_group_status';
+-- Why sessions wait for a group whose primary has started anew; NULL if they do not.
+CREATE FUNCTION pgquorum_internal.pending_check(group_id integer) RETURNS text STRICT
+LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_pending_check';
+REVOKE ALL ON FUNCTION pgquorum_internal.pending_check FROM PUBLIC;
 CREATE FUNCTION pgquorum_internal.reset_group(group_id integer, settled boolean) RETURNS void STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_reset_group';
 CREATE FUNCTION pgquorum_internal.wake_resolver() RETURNS void

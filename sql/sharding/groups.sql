@@ -246,18 +246,19 @@ COMMENT ON FUNCTION system.remove_shard_group(text, boolean) IS
 CREATE VIEW system.shard_groups AS
 SELECT name AS shard_group, CASE WHEN active THEN pgquorum_internal.group_status(id) ELSE 'leaving' END AS status,
        coalesce(chunks, 0) AS chunks, primary_node, nodes, hosts, ports,
-       CASE pgquorum_internal.group_status(id) WHEN 'unavailable' THEN coalesce(refusal, 'it does not answer') END AS reason
+       CASE pgquorum_internal.group_status(id) WHEN 'unavailable' THEN coalesce(refusal, 'it does not answer')
+                                               WHEN 'resolving' THEN pgquorum_internal.pending_check(id) END AS reason
 FROM pgquorum_internal.shard_group LEFT JOIN pgquorum_internal.shard_contact USING (key)
 LEFT JOIN (SELECT group_id, count(*) AS chunks FROM pgquorum_internal.shard_chunk GROUP BY 1) counts ON group_id = id;
 COMMENT ON VIEW system.shard_groups IS 'the shard groups of this database; their members are read every 10 seconds';
 COMMENT ON COLUMN system.shard_groups.status IS
-  'available, unavailable, resolving (it has yet to finish a commit), leaving, or unknown (on a standby, or without a resolver)';
-COMMENT ON COLUMN system.shard_groups.reason IS 'why it is unavailable: its refusal, or the error of the connection';
+  'available, unavailable, resolving (it has yet to finish a commit, or to be checked after a restart), leaving, or unknown (on a standby, or without a resolver)';
+COMMENT ON COLUMN system.shard_groups.reason IS 'why it is unavailable: its refusal, or the error of the connection; or what its check after a restart waits for';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.find_group, pgquorum_internal.ask_group_alone, pgquorum_internal.inspect_group,
   pgquorum_internal.record_shard_facts, pgquorum_internal.bind_group, pgquorum_internal.lock_reference_tables,
   pgquorum_internal.add_shard_node, pgquorum_internal.forget_group FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION pgquorum_internal.group_status TO pgquorum_monitor;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.group_status, pgquorum_internal.pending_check TO pgquorum_monitor;
 REVOKE ALL ON FUNCTION system.add_shard_group(text, text, boolean, boolean), system.alter_shard_group(text, text),
   system.adopt_shard_groups(), system.remove_shard_group(text, boolean) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.add_shard_group(text, text, boolean, boolean), system.alter_shard_group(text, text),

@@ -17,12 +17,35 @@ extern "C" {
 #include <sstream>
 
 namespace pgquorum::sharding {
+namespace {
+
+// Valid until the next call.
+std::span<const shared::MemberView> ClusterMembers() {
+  static shared::NodeView view;  // too large for the stack
+  return {view.members, shmem::Attach()->node.Read(view) ? view.member_count : 0};
+}
+
+}  // namespace
+
+const char* PendingCheck(int group) {
+  const GroupSlot& slot = SlotOfGroup(group);
+  if (slot.seen_start_us == slot.collected_start_us ||
+      ReadVersions()[static_cast<Size>(group)].version == 0) {
+    return nullptr;
+  }
+  const char* reason = "the resolver has yet to check its new primary";
+  const uint64 awaited = OwnSlot().awaited_standby;
+  for (const shared::MemberView& node : ClusterMembers()) {
+    if (awaited != 0 && node.raft_node_id == awaited) {
+      return psprintf("%s, and waits for standby \"%s\"", reason, node.name.data);
+    }
+  }
+  return reason;
+}
 
 std::map<std::string, std::string> StandbyReports::AskAll(const char* sql) {
   std::map<std::string, std::string> answers;
-  static shared::NodeView view;  // too large for the stack
-  for (const shared::MemberView& node :
-       std::span(view.members, shmem::Attach()->node.Read(view) ? view.member_count : 0)) {
+  for (const shared::MemberView& node : ClusterMembers()) {
     if (node.role != shared::MemberRole::kStandby ||
         node.status == shared::MemberStatus::kUnknown ||
         node.status == shared::MemberStatus::kFailed) {
@@ -30,6 +53,7 @@ std::map<std::string, std::string> StandbyReports::AskAll(const char* sql) {
     }
     Member& member = members_[node.name.data];
     bool answered = false;
+    OwnSlot().awaited_standby = node.raft_node_id;
     std::ignore = InTransaction([&] {
       answered = (member.link.is_open() && member.link.Run(sql, kSilenceMs)) ||
                  (member.link.OpenMember(node.name.data, router::kQueryShareName) &&
@@ -40,6 +64,7 @@ std::map<std::string, std::string> StandbyReports::AskAll(const char* sql) {
                           errdetail_internal("%s", remote::ErrorMessage(member.link.result()))));
       }
     });
+    OwnSlot().awaited_standby = 0;
     if (answered) {
       answers[node.name.data] = PQgetvalue(member.link.result(), 0, 0);
     }

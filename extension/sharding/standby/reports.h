@@ -8,8 +8,13 @@
 
 namespace pgquorum::sharding {
 
+// Why sessions must wait for CollectCommits() before they use the group; null if they need not.
+const char* PendingCheck(int group);
+
 class StandbyReports {
  public:
+  StandbyReports() { OwnSlot().awaited_standby = 0; }  // an earlier resolver may have left one
+
   // Before a new connection to the group, which may have gone back in time.
   void CollectCommits(int group);
   // So that autovacuum analyzes the tables that standbys fill.

@@ -181,14 +181,18 @@ class Resolver final : public ResolverHost {
     return attempted;
   }
 
-  void Connect(int group) {
-    const Link& link = links_[group];
+  void CollectCommits(int group) {
     GroupSlot& slot = SlotOfGroup(group);
     if (const int64_t start_us = slot.seen_start_us;
-        !link.is_open() || start_us != slot.collected_start_us) {
+        !links_[group].is_open() || start_us != slot.collected_start_us) {
       standbys_.CollectCommits(group);
       slot.collected_start_us = start_us;
     }
+  }
+
+  void Connect(int group) {
+    const Link& link = links_[group];
+    CollectCommits(group);
     StringInfo failures = makeStringInfo();
     if (!Open(group, failures) || !has_contacts_) {
       return;
@@ -204,6 +208,11 @@ class Resolver final : public ResolverHost {
     const bool readable =
         *reason != '\0' && pg_verifymbstr(reason, static_cast<int>(strlen(reason)), true);
     RecordContact(group, nullptr, link.timeline() == 0 && readable ? reason : nullptr);
+    // Opening may have shown a new start. Left to the next round, it would keep the group
+    // resolving until then.
+    if (link.is_open()) {
+      CollectCommits(group);
+    }
   }
 
   static bool RecordContact(int group, const char* watermark, const char* refusal) {

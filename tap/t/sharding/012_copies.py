@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """A copy of a coordinator or of a shard group serves only after it is adopted, and so does a group that went back in time."""
 import contextlib
+import os
+import signal
 
 import psycopg2
 
@@ -9,10 +11,12 @@ from pgquorum_tap.clocks import CoordinatorClocks
 from pgquorum_tap.cluster import bindir, run
 from pgquorum_tap.coordinators import Coordinators
 from pgquorum_tap.pair import paired
-from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded, await_lock_waits
+from pgquorum_tap.sharding import PREPARES, AdminSession, Sharded, await_lock_waits, in_background
 
 ADOPT = "SELECT system.adopt_shard_groups(%s)"
 COUNT = "SELECT count(*) FROM t"
+STATUS = "SELECT status, reason FROM system.shard_groups"
+UNCHECKED = "the resolver has yet to check its new primary"
 TABLE = "CREATE TABLE t AS SELECT 1 id; SELECT system.distribute_table('t', 'id', 1)"
 
 
@@ -144,11 +148,37 @@ def a_standbys_commit_counts_before_its_watermark(test):
         cluster.sql("INSERT INTO t SELECT generate_series(1, 1000)", node="node2")
     cluster.groups["shard1"].await_healthy()
     AdminSession(cluster).fails(f"SET pgquorum.shard_timeout = '1s'; {COUNT}", "08006")
+    assert cluster.sql(STATUS) == [("resolving", UNCHECKED)]
     holder("ROLLBACK")
     await_refusal(cluster, "gone back in time")
     holder(ADOPT % "force => true")
     cluster.await_coordinating()
     assert cluster.value(COUNT) == 2
+
+
+def a_silent_standby_is_named(test):
+    cluster = test.cluster(Coordinators, groups=1)
+    cluster.await_coordinating()
+    group, standby, watcher = cluster.groups["shard1"], AdminSession(cluster, "node3"), AdminSession(cluster)
+    asked = "SELECT pid FROM pg_stat_activity WHERE query ~ '^SELECT pgquorum_internal.standby_commit' AND state = 'idle'"
+    group.stop("node1")
+    [(backend,)] = wait_for(lambda: standby(asked), "the resolver asks the standby")
+    watcher("BEGIN; LOCK pgquorum_internal.shard_decision")
+    wait_for(lambda: watcher("SELECT FROM pg_locks WHERE NOT granted"), "the resolver is held up")
+    group.start("node1")
+    count = in_background(AdminSession(cluster), "SET pgquorum.shard_timeout = '60s'; SELECT count(*) FROM probe")
+    wait_for(lambda: watcher(STATUS) == [("resolving", UNCHECKED)], "a session waits for the check")
+    frozen = (backend, cluster.postmaster("node3"))  # the node still sends its heartbeats
+    try:
+        for pid in frozen:
+            os.kill(pid, signal.SIGSTOP)
+        watcher("ROLLBACK")
+        wait_for(lambda: watcher(STATUS) == [("resolving", f'{UNCHECKED}, and waits for standby "node3"')], "it is named")
+    finally:
+        for pid in frozen:
+            os.kill(pid, signal.SIGCONT)
+    assert count.result(60) == [(0,)]
+    wait_for(lambda: watcher(STATUS) == [("available", None)], "the check is over")
 
 
 def a_locked_watermark_holds_no_other_back(test):
@@ -227,4 +257,4 @@ def a_standby_cluster_is_no_copy(test):
 main(a_copied_coordinator_leaves_the_groups_alone, a_copied_group_needs_adoption, a_reverted_machine_is_refused,
      a_group_moves_with_its_dump, a_standby_cluster_is_no_copy, the_last_commit_counts_before_its_watermark,
      a_stopped_coordinator_keeps_its_groups, new_wal_does_not_hide_a_lost_commit, a_standbys_commit_counts_before_its_watermark,
-     a_locked_watermark_holds_no_other_back, a_commit_counts_after_the_clock_steps_back)
+     a_locked_watermark_holds_no_other_back, a_commit_counts_after_the_clock_steps_back, a_silent_standby_is_named)
