@@ -71,6 +71,9 @@ def same_locks(cluster, twins, statement, *sources):
 
 def logging_groups(test):
     cluster = test.cluster(Sharded)
+    admin = AdminSession(cluster)
+    admin("ALTER SYSTEM SET autovacuum = off")  # its ANALYZE sends requests too
+    admin("SELECT pg_reload_conf()")
     for group in cluster.groups.values():
         AdminSession(group)("""ALTER DATABASE postgres SET log_statement = 'all';
                                ALTER DATABASE postgres SET log_parameter_max_length = 0""")
