@@ -6,6 +6,7 @@
 extern "C" {
 #include "access/heapam.h"
 #include "access/visibilitymap.h"
+#include "storage/buf_internals.h"
 #include "storage/bufmgr.h"
 #include "utils/hsearch.h"
 #include "utils/snapmgr.h"
@@ -20,6 +21,7 @@ constexpr int kCallsBeforeSearch = 2;  // so that short statements read no furth
 constexpr int kMostHeapWrites = 8192;  // of a batch
 constexpr int kMostIdlePages = 32;     // in a row; they cost about one round trip
 constexpr BlockNumber kMostSearchedPages = 1 << 16;  // then they are forgotten
+constexpr int kBuffersPerRoundTrip = 8192;           // that a sweep passes in that time
 
 struct SearchedPage {
   BlockNumber block;
@@ -172,23 +174,61 @@ class HeapSearch {
     return found != NIL;
   }
 
-  void ReadPages(BlockNumber first) {
-    columns_ = CreateTupleDescCopy(table_->rd_att);
-    fetched_ = table_slot_create(table_, nullptr);
-    const BlockNumber count = Min(RelationGetNumberOfBlocks(table_) - first, kMostSearchedPages);
+  bool GoesOn(int idle_pages) const {
+    CHECK_FOR_INTERRUPTS();
+    return idle_pages < kMostIdlePages && list_length(writes_) < kMostHeapWrites &&
+           MemoryContextMemAllocated(CurrentMemoryContext, false) < Size{32} * kBatchBytes;
+  }
+
+  // Returns the first that it has not looked at.
+  BlockNumber ReadFollowingPages(BlockNumber block, BlockNumber end) {
     Buffer map = InvalidBuffer;
-    int idle = 0;
-    for (BlockNumber block = first;
-         block < first + count && idle < kMostIdlePages && list_length(writes_) < kMostHeapWrites &&
-         MemoryContextMemAllocated(CurrentMemoryContext, false) < Size{32} * kBatchBytes;
-         ++block) {
-      CHECK_FOR_INTERRUPTS();
+    for (int idle = 0; block < end && GoesOn(idle); ++block) {
       if (!VM_ALL_VISIBLE(table_, block, &map)) {
         idle = searched_.Find(block, begin_) == nullptr && AddWritesOf(block) ? 0 : idle + 1;
       }
     }
     if (map != InvalidBuffer) {
       ReleaseBuffer(map);
+    }
+    return block;
+  }
+
+  // Reads the cached pages outside of [first, end) that have changed after the first. They are
+  // chosen without locks, since a wrong one only costs time.
+  void SweepBuffers(BlockNumber first, BlockNumber end, BlockNumber size) {
+    const Buffer own = ReadBuffer(table_, first);
+    const BufferTag file = GetBufferDescriptor(static_cast<uint32>(own - 1))->tag;
+    const XLogRecPtr since = PageGetLSN(BufferGetPage(own));
+    ReleaseBuffer(own);
+    for (int i = 0, idle = 0; i < NBuffers; ++i) {
+      const BufferTag& tag = GetBufferDescriptor(static_cast<uint32>(i))->tag;
+      const BlockNumber block = *static_cast<const volatile BlockNumber*>(&tag.blockNum);
+      if (memcmp(&tag, &file, offsetof(BufferTag, blockNum)) == 0 &&
+          (block < first || block >= end) && block < size &&
+          PageGetLSN(BufferGetPage(i + 1)) > since && searched_.Find(block, begin_) == nullptr) {
+        idle = AddWritesOf(block) ? 0 : idle + 1;
+        if (!GoesOn(idle)) {
+          return;
+        }
+      }
+    }
+  }
+
+  // Whenever the searches since the last sweep have cost as much.
+  bool SweepRepays() const {
+    return (searched_.calls - kCallsBeforeSearch) % (2 + NBuffers / kBuffersPerRoundTrip) == 0 &&
+           RelationNeedsWAL(table_) && GoesOn(0);
+  }
+
+  void ReadPages(BlockNumber first) {
+    columns_ = CreateTupleDescCopy(table_->rd_att);
+    fetched_ = table_slot_create(table_, nullptr);
+    const BlockNumber size = RelationGetNumberOfBlocks(table_);
+    const BlockNumber end =
+        ReadFollowingPages(first, first + Min(size - first, kMostSearchedPages));
+    if (SweepRepays()) {
+      SweepBuffers(first, end, size);
     }
     ExecDropSingleTupleTableSlot(fetched_);
   }

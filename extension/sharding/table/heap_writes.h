@@ -1,5 +1,7 @@
 // The rows of an ordinary table that a foreign key's trigger will be called for. PostgreSQL does
-// not show its queue of triggers, so they are read from the pages that follow the present row.
+// not show its queue of triggers, so they are read from the pages that follow the present row,
+// and from those in shared buffers that have changed after it. A row that is missed gets its own
+// call.
 #pragma once
 
 #include "extension/sharding/nodes.h"
