@@ -4,6 +4,7 @@
 #include "extension/sharding/nodes.h"
 
 extern "C" {
+#include "catalog/pg_constraint.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
 }
@@ -15,18 +16,23 @@ bool SettleForeignKey(const TriggerData* call);
 // At the end of the transaction.
 void ForgetForeignKeyBatches();
 
+// Zeroed if there is none.
+FormData_pg_constraint ConstraintOf(Oid constraint);
 // A copy, or null.
 const ForeignKeyCacheInfo* FindForeignKey(Relation child, const Trigger& trigger);
 
 // How one column of a key is compared.
 enum class KeyEquality {
   kUnknown,
-  kBuiltIn,  // "=" means the key's operator, here and at a group
-  kEnum,
+  kBuiltIn,      // of a scalar type: "=" means the key's operator, here and at a group
+  kAsStored,     // "=" does at a group: enums, and the other built-in types
   kOwnOperator,  // of a scalar type that the groups store as bytea
+  kOnlyHere,     // of a user's array, range or composite type, for example
 };
 KeyEquality EqualityOf(Relation child, Relation parent, const ForeignKeyCacheInfo& key, int place);
 bool HasKnownEquality(Relation child, Relation parent, const ForeignKeyCacheInfo& key);
+// As far as the types tell.
+bool GroupsCanCompare(Relation child, Relation parent, const ForeignKeyCacheInfo& key);
 
 // Of a table or trigger, for the rest of the transaction. Each depth of triggers has its own, so
 // that a trigger's writes do not displace it.

@@ -1,6 +1,5 @@
 #include "extension/sharding/table/parent_locks.h"
 
-#include "extension/sharding/plan/group_objects.h"
 #include "extension/sharding/session/lookups.h"
 #include "extension/sharding/table/heap_writes.h"
 #include "extension/sharding/table/pruning.h"
@@ -12,10 +11,8 @@
 extern "C" {
 #include "catalog/pg_am.h"
 #include "catalog/pg_constraint.h"
-#include "catalog/pg_operator.h"
 #include "utils/array.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 }
 
 #include <algorithm>
@@ -27,6 +24,7 @@ namespace {
 // Of the kept rows that one batch looks at.
 constexpr int kChildRows = 8192;
 constexpr int64 kChildBytes = int64{16} * kBatchBytes;
+constexpr int kLookupsAtOnce = 1024;
 
 struct Child {
   int64 position;
@@ -48,21 +46,17 @@ struct CheckedRows {
 
 List* g_checked_rows = NIL;
 
-FormData_pg_constraint ConstraintOf(Oid constraint) {
-  HeapTuple row = SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint));
-  if (row == nullptr) {
-    return {};
-  }
-  const FormData_pg_constraint form = *reinterpret_cast<Form_pg_constraint>(GETSTRUCT(row));
-  ReleaseSysCache(row);
-  return form;
-}
-
 // One foreign key. Its query takes an array for each column, and returns the subscripts of the keys
-// that it has locked.
+// that it has locked. If unnest() cannot deliver the values, it takes one key, and a request has
+// many runs.
 class ParentLookup {
  public:
-  ParentLookup(Relation child, const ForeignKeyCacheInfo& key) : child_(child), key_(key) {}
+  ParentLookup(Relation child, const ForeignKeyCacheInfo& key) : child_(child), key_(key) {
+    for (int i = 0; i < key_.nkeys; ++i) {
+      takes_one_key_ =
+          takes_one_key_ || !OidIsValid(get_array_type(TypeOf(i))) || type_is_rowtype(TypeOf(i));
+    }
+  }
 
   void Run(const List* children) {
     List* asking = NIL;
@@ -106,22 +100,21 @@ class ParentLookup {
     return *TupleDescAttr(parent_->rd_att, key_.confkey[i] - 1);
   }
 
-  KeyEquality EqualityAt(int i) const { return EqualityOf(child_, parent_, key_, i); }
-
-  bool GroupsCanCompare() const {
-    for (int i = 0; i < key_.nkeys; ++i) {
-      if (EqualityAt(i) == KeyEquality::kOwnOperator &&
-          !(GroupsHaveObject(TypeRelationId, TypeOf(i)) &&
-            GroupsHaveObject(OperatorRelationId, key_.conpfeqop[i]))) {
-        return false;
-      }
+  // A list of rows for each run of the query.
+  List* RunsOf(List* rows) const {
+    if (!takes_one_key_) {
+      return list_make1(rows);
     }
-    return true;
+    List* runs = NIL;
+    for (Child* child : Each<Child>(rows)) {
+      runs = lappend(runs, list_make1(child));
+    }
+    return runs;
   }
 
   void AppendEquality(StringInfo text, int i, bool at_group) const {
     const char* column = psprintf("p.%s", quote_identifier(NameStr(ParentColumn(i).attname)));
-    const char* value = psprintf("k.k%d", i);
+    const char* value = takes_one_key_ ? psprintf("$%d", i + 1) : psprintf("k.k%d", i);
     const Oid type = TypeOf(i);
     const auto decoded = [type](const char* stored) {
       return psprintf("pgquorum_internal.stored_value(%s, NULL::%s)", stored,
@@ -130,7 +123,7 @@ class ParentLookup {
     if (!at_group) {
       generate_operator_clause(text, column, ParentColumn(i).atttypid, key_.conpfeqop[i], value,
                                type);
-    } else if (EqualityAt(i) == KeyEquality::kOwnOperator) {
+    } else if (EqualityOf(child_, parent_, key_, i) == KeyEquality::kOwnOperator) {
       generate_operator_clause(text, decoded(column), type, key_.conpfeqop[i], decoded(value),
                                type);
     } else {
@@ -148,11 +141,13 @@ class ParentLookup {
       appendStringInfoString(condition, i == 0 ? "" : " AND ");
       AppendEquality(condition, i, at_group);
     }
-    return psprintf(
-        "SELECT k.n FROM ROWS FROM (%s) WITH ORDINALITY k (%sn), "
-        "LATERAL (SELECT FROM ONLY %s p WHERE %s %s) locked",
-        arrays->data, names->data, table, condition->data,
-        LockingClause(LockTupleKeyShare, LockWaitSkip));
+    const char* locking = psprintf("FROM ONLY %s p WHERE %s %s", table, condition->data,
+                                   LockingClause(LockTupleKeyShare, LockWaitSkip));
+    return takes_one_key_ ? psprintf("SELECT 1::bigint %s", locking)
+                          : psprintf(
+                                "SELECT k.n FROM ROWS FROM (%s) WITH ORDINALITY k (%sn), LATERAL "
+                                "(SELECT %s) locked",
+                                arrays->data, names->data, locking);
   }
 
   static Datum AsBytea(ValueCodec& codec, Datum value) {
@@ -166,21 +161,28 @@ class ParentLookup {
   }
 
   ParamListInfo KeysOf(const List* rows, bool at_group) const {
-    ParamListInfo arrays = makeParamList(key_.nkeys);
+    ParamListInfo keys = makeParamList(key_.nkeys);
     for (int i = 0; i < key_.nkeys; ++i) {
       const Oid type = at_group ? StorageType(TypeOf(i)) : TypeOf(i);
       const bool encodes = type == BYTEAOID && type != TypeOf(i);
       ValueCodec codec(TypeOf(i));
+      const auto value_of = [&](const Child* child) {
+        const Datum value = child->row->tts_values[key_.conkey[i] - 1];
+        return encodes ? AsBytea(codec, value) : value;
+      };
+      if (takes_one_key_) {
+        keys->params[i] = {value_of(static_cast<Child*>(linitial(rows))), false, PARAM_FLAG_CONST,
+                           type};
+        continue;
+      }
       ArrayBuildState* array = initArrayResult(type, CurrentMemoryContext, false);
       for (const Child* child : Each<Child>(rows)) {
-        const Datum value = child->row->tts_values[key_.conkey[i] - 1];
-        accumArrayResult(array, encodes ? AsBytea(codec, value) : value, false, type,
-                         CurrentMemoryContext);
+        accumArrayResult(array, value_of(child), false, type, CurrentMemoryContext);
       }
-      arrays->params[i] = {makeArrayResult(array, CurrentMemoryContext), false, PARAM_FLAG_CONST,
-                           get_array_type(type)};
+      keys->params[i] = {makeArrayResult(array, CurrentMemoryContext), false, PARAM_FLAG_CONST,
+                         get_array_type(type)};
     }
-    return arrays;
+    return keys;
   }
 
   // An old snapshot can show two parents with one key, which must not count twice.
@@ -194,46 +196,79 @@ class ParentLookup {
     }
   }
 
-  // A key includes the partition key, so only one partition can have it.
-  void LockInPartitions(int distribution_key, List* rows) const {
-    const ParamListInfoData* arrays = KeysOf(rows, false);
+  const List* PartitionsFor(const List* run) const {
+    const ParamListInfoData* keys = KeysOf(run, false);
     List* conditions = NIL;
     for (int i = 0; i < key_.nkeys; ++i) {
       const FormData_pg_attribute& column = ParentColumn(i);
+      const Oid type = keys->params[i].ptype;
+      Var* left =
+          makeVar(1, column.attnum, column.atttypid, column.atttypmod, column.attcollation, 0);
+      Const* right = makeConst(type, -1, column.attcollation, get_typlen(type),
+                               keys->params[i].value, false, get_typbyval(type));
+      if (takes_one_key_) {
+        conditions =
+            lappend(conditions, make_opclause(key_.conpfeqop[i], BOOLOID, false, &left->xpr,
+                                              &right->xpr, InvalidOid, column.attcollation));
+        continue;
+      }
       ScalarArrayOpExpr* among = makeNode(ScalarArrayOpExpr);
       among->opno = key_.conpfeqop[i];
       among->useOr = true;
       among->inputcollid = column.attcollation;
-      among->args = list_make2(
-          makeVar(1, column.attnum, column.atttypid, column.atttypmod, column.attcollation, 0),
-          makeConst(arrays->params[i].ptype, -1, column.attcollation, -1, arrays->params[i].value,
-                    false, false));
+      among->args = list_make2(left, right);
       conditions = lappend(conditions, among);
     }
+    return PrunedPartitions(parent_, conditions, RowShareLock);
+  }
+
+  // A key includes the partition key, so only one partition can have it.
+  void LockInPartitions(int distribution_key, List* rows) const {
+    const List* runs = RunsOf(rows);
+    auto* leaves_of = NewArray<const List*>(list_length(runs));
+    List* leaves = NIL;
     PushActiveSnapshot(GetLatestSnapshot());  // leaves out a partition that is being detached
-    const List* leaves = PrunedPartitions(parent_, conditions, RowShareLock);
+    for (int run = 0; run < list_length(runs); ++run) {
+      leaves_of[run] = PartitionsFor(list_nth_node(List, runs, run));
+      leaves = list_concat_unique_oid(leaves, leaves_of[run]);
+    }
     PopActiveSnapshot();
     for (int i = 0; i < list_length(leaves); ++i) {
       if (std::optional<Table> table = FindTable(list_nth_oid(leaves, i))) {
+        List* asking = NIL;
+        for (int run = 0; run < list_length(runs); ++run) {
+          if (list_member_oid(leaves_of[run], table->relation)) {
+            asking = list_concat(asking, list_nth_node(List, runs, run));
+          }
+        }
         table->key = distribution_key;
-        LockAtGroups(*table, rows);
+        LockAtGroups(*table, asking);
       }
     }
   }
 
   void LockAtGroups(const Table& table, List* rows) const {
-    if (!GroupsCanCompare()) {
+    if (!GroupsCanCompare(child_, parent_, key_)) {
       return;
     }
     // PostgreSQL's check reads a partitioned table with the latest snapshot at any isolation level.
     GroupSnapshot* snapshot =
         GroupSnapshot::Make(parent_->rd_rel->relkind == RELKIND_PARTITIONED_TABLE);
     const char* sql = QueryOn(table.ChunkName(), true);
+    List* lookups = NIL;
+    List* askers = NIL;
+    const auto look_up = [&](const Placement& placement, List* placed) {
+      for (List* run : Each<List>(RunsOf(placed))) {
+        lookups = lappend(lookups, LookupOf(sql, placement, run));
+        askers = lappend(askers, run);
+      }
+    };
     if (table.is_reference()) {
       const Placement copy = Placement::OfReference(
           SharesKeysAtAnyCopy(parent_) ? snapshot->AnyGroup() : ActiveGroups().front());
       snapshot->Need(copy.groups);
-      return Ask(list_make1(LookupOf(sql, copy, rows)), list_make1(rows), *snapshot);
+      look_up(copy, rows);
+      return Ask(lookups, askers, *snapshot);
     }
     // Every unique index has the distribution key.
     const auto place = static_cast<int>(
@@ -248,13 +283,9 @@ class ParentLookup {
       chunks.set(chunk);
     }
     snapshot->Need(Placement::OfChunks(chunks).groups);
-    List* lookups = NIL;
-    List* askers = NIL;
     for (Size chunk = 0; chunk < by_chunk.size(); ++chunk) {
       if (chunks[chunk]) {
-        lookups = lappend(
-            lookups, LookupOf(sql, Placement::OfChunks(ChunkSet().set(chunk)), by_chunk[chunk]));
-        askers = lappend(askers, by_chunk[chunk]);
+        look_up(Placement::OfChunks(ChunkSet().set(chunk)), by_chunk[chunk]);
       }
     }
     Ask(lookups, askers, *snapshot);
@@ -273,11 +304,12 @@ class ParentLookup {
   static void Ask(const List* lookups, const List* askers, GroupSnapshot& snapshot) {
     snapshot.Take(false);
     FragmentCursor cursor;
-    if (list_length(lookups) > 1) {
-      RunLookups(lookups, snapshot, cursor.counters());
-    }
     ValueCodec subscript(INT8OID);
     for (int i = 0; i < list_length(lookups); ++i) {
+      if (i % kLookupsAtOnce == 0 && i + 1 < list_length(lookups)) {
+        RunLookups(list_truncate(list_copy_tail(lookups, i), kLookupsAtOnce), snapshot,
+                   cursor.counters());
+      }
       if (const auto* lookup = static_cast<Lookup*>(list_nth(lookups, i));
           lookup->rows != nullptr) {
         cursor.OpenWith(lookup->placement, BytesOf(*lookup->rows));
@@ -295,14 +327,21 @@ class ParentLookup {
 
   void LockHere(List* rows) const {
     AsForeignKeyOf(parent_, [&] {
-      SPIExecuteOptions options = {};
-      options.params = KeysOf(rows, false);
       const char* name = quote_qualified_identifier(
           get_namespace_name(RelationGetNamespace(parent_)), RelationGetRelationName(parent_));
-      const bool ran = SPI_execute_extended(QueryOn(name, false), &options) == SPI_OK_SELECT;
-      for (uint64 i = 0; ran && i < SPI_processed; ++i) {
-        bool is_null = false;
-        MarkFound(rows, SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null));
+      SPIPlanPtr plan = nullptr;
+      for (List* run : Each<List>(RunsOf(rows))) {
+        ParamListInfo keys = KeysOf(run, false);
+        if (plan == nullptr) {
+          plan =
+              SPI_prepare_params(QueryOn(name, false), keys->parserSetup, keys->parserSetupArg, 0);
+        }
+        const bool ran = SPI_execute_plan_with_paramlist(plan, keys, false, 0) == SPI_OK_SELECT;
+        for (uint64 i = 0; ran && i < SPI_processed; ++i) {
+          bool is_null = false;
+          MarkFound(run, SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1, &is_null));
+        }
+        SPI_freetuptable(SPI_tuptable);
       }
     });
   }
@@ -310,6 +349,7 @@ class ParentLookup {
   Relation child_;
   const ForeignKeyCacheInfo& key_;
   Relation parent_ = nullptr;
+  bool takes_one_key_ = false;
 };
 
 // From `position` on, which it advances. Another subtransaction's rows may have other columns.

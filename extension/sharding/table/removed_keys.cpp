@@ -51,6 +51,11 @@ bool ChangesChildren(const Trigger& trigger) {
          trigger.tgfoid != F_RI_FKEY_RESTRICT_UPD;
 }
 
+bool FollowsDeletedRow(const Trigger& trigger) {
+  return TRIGGER_TYPE_MATCHES(trigger.tgtype, TRIGGER_TYPE_ROW, TRIGGER_TYPE_AFTER,
+                              TRIGGER_TYPE_DELETE);
+}
+
 // Whether the action has rules or BEFORE triggers to run in the child.
 bool RunsUserCode(const Trigger& trigger) {
   const List* tables = find_all_inheritors(trigger.tgconstrrelid, RowExclusiveLock, nullptr);
@@ -72,8 +77,7 @@ bool MayActEarly(Relation parent, const Trigger& own) {
   bool may = own.tgfoid == F_RI_FKEY_CASCADE_DEL || own.tgfoid == F_RI_FKEY_SETNULL_DEL;
   for (int i = 0; may && i < parent->trigdesc->numtriggers; ++i) {
     const Trigger& other = parent->trigdesc->triggers[i];
-    if (TRIGGER_TYPE_MATCHES(other.tgtype, TRIGGER_TYPE_ROW, TRIGGER_TYPE_AFTER,
-                             TRIGGER_TYPE_DELETE)) {
+    if (FollowsDeletedRow(other)) {
       may = RI_FKey_trigger_type(other.tgfoid) == RI_TRIGGER_PK &&
             !(ChangesChildren(other) && RunsUserCode(other)) &&
             (other.tgoid == own.tgoid ||
@@ -82,6 +86,43 @@ bool MayActEarly(Relation parent, const Trigger& own) {
     }
   }
   return may;
+}
+
+// Of its AFTER DELETE row triggers, as declared for the partitioned table. InvalidOid for a trigger
+// without one.
+List* ConstraintsOnDelete(Relation table) {
+  List* constraints = NIL;
+  for (int i = 0; table->trigdesc != nullptr && i < table->trigdesc->numtriggers; ++i) {
+    if (const Trigger& trigger = table->trigdesc->triggers[i]; FollowsDeletedRow(trigger)) {
+      Oid declared = trigger.tgconstraint;
+      while (const Oid above = ConstraintOf(declared).conparentid) {
+        declared = above;
+      }
+      constraints = lappend_oid(constraints, declared);
+    }
+  }
+  return constraints;
+}
+
+// Whether the same DELETE can have reached a table with further triggers.
+bool RelativesHaveOtherTriggers(Relation table) {
+  if (!table->rd_rel->relispartition) {
+    return table->rd_rel->relhassubclass || has_superclass(table->rd_id);
+  }
+  const Oid root = PartitionRootOf(table->rd_id);
+  const List* own = ConstraintsOnDelete(table);
+  const List* relatives = find_all_inheritors(root, NoLock, nullptr);
+  bool have = get_rel_relispartition(root);  // it is being detached
+  for (int i = 0; !have && i < list_length(relatives); ++i) {
+    LOCKTAG tag;
+    SET_LOCKTAG_RELATION(tag, MyDatabaseId, list_nth_oid(relatives, i));
+    if (compat::HoldsLock(tag, RowExclusiveLock)) {
+      Relation relative = table_open(list_nth_oid(relatives, i), NoLock);
+      have = list_difference_oid(ConstraintsOnDelete(relative), own) != NIL;
+      table_close(relative, NoLock);
+    }
+  }
+  return have;
 }
 
 class ChildQuery {
@@ -112,8 +153,8 @@ class ChildQuery {
   void Run(const List* writes) {
     // Its pages do not tell of the statement's other writes, whose triggers may come first.
     acts_early_ = static_cast<HeapWrite*>(linitial(writes))->command >= Preloaded().unmixed_since &&
-                  !parent_->rd_rel->relhassubclass && !has_superclass(parent_->rd_id) &&
-                  ActsEarly();
+                  list_length(writes) >= kFewestRemovedKeys && ActsEarly() &&
+                  !RelativesHaveOtherTriggers(parent_);
     for (int next = 0; key_ != nullptr && next < list_length(writes);) {
       List* removals = keys_ = NIL;
       for (; next < list_length(writes) && list_length(keys_) < kMostRemovedKeys; ++next) {
@@ -194,7 +235,7 @@ class ChildQuery {
     return quote_identifier(NameStr(TupleDescAttr(child_->rd_att, number - 1)->attname));
   }
 
-  // The groups take no array of a user's type.
+  // The groups take no array of a user's type, and there is no array of arrays.
   const char* Alternatives(int place, const ArrayBuildState& keys) {
     const int number = key_->conkey[place];
     StringInfo text = makeStringInfo();
@@ -234,11 +275,19 @@ class ChildQuery {
                     one ? "" : "ANY ", parameters_);
   }
 
-  // Keys that differ only in the last column share a branch. The first condition chooses chunks.
+  bool GroupsCanFilter() const {
+    return GroupsCanCompare(child_, parent_, *key_) &&
+           std::all_of(key_->conkey, key_->conkey + key_->nkeys, [&](int column) {
+             return TupleDescAttr(child_->rd_att, column - 1)->attcollation < FirstNormalObjectId;
+           });
+  }
+
+  // Keys that differ only in the last column share a branch. Conditions on single columns choose
+  // chunks, and rows too if the branches stay at the coordinator.
   const char* Condition(int distribution_key) {
     parameters_ = 0;
-    types_ = NewArray<Oid>((list_length(keys_) + 1) * key_->nkeys);
-    values_ = NewArray<Datum>((list_length(keys_) + 1) * key_->nkeys);
+    types_ = NewArray<Oid>(2 * list_length(keys_) * key_->nkeys);
+    values_ = NewArray<Datum>(2 * list_length(keys_) * key_->nkeys);
     StringInfo text = makeStringInfo();
     int branches = 0;
     for (List* left = keys_; left != NIL; ++branches) {
@@ -256,11 +305,13 @@ class ChildQuery {
                          OneOf(i, alike));
       }
     }
-    const auto place = static_cast<int>(
-        std::find(key_->conkey, key_->conkey + key_->nkeys, distribution_key) - key_->conkey);
-    return branches == 1 || place == key_->nkeys
-               ? text->data
-               : psprintf("%s AND (%s)", OneOf(place, keys_), text->data);
+    const char* condition = text->data;
+    for (int i = 0; branches > 1 && i < key_->nkeys; ++i) {
+      if (key_->conkey[i] == distribution_key || !GroupsCanFilter()) {
+        condition = psprintf("%s AND (%s)", OneOf(i, keys_), condition);
+      }
+    }
+    return condition;
   }
 
   const char* NullAssignments() const {

@@ -65,6 +65,87 @@ def an_ordinary_parent_acts_in_batches(test, cluster):
         TABLE likes""")
 
 
+def ordinary_partitions_cascade_in_batches(test, cluster):
+    twins = tickets(cluster, "divider", EVENTS + """
+        CREATE TABLE marks (tenant int, day int, FOREIGN KEY (tenant, day) REFERENCES events ON DELETE CASCADE ON UPDATE CASCADE);
+        CREATE TABLE pins (LIKE marks, FOREIGN KEY (tenant, day) REFERENCES events ON DELETE SET NULL (day) ON UPDATE CASCADE);
+        INSERT INTO marks SELECT tenant, day FROM events; INSERT INTO pins TABLE marks; CREATE TABLE seen (n int);
+        CREATE FUNCTION watch() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+          INSERT INTO seen SELECT count(*) FROM marks; RETURN NULL; END$$""", marks="tenant", pins="tenant")
+    in_batches(cluster, twins, "DELETE FROM events WHERE tenant = 1")
+    same_locks(cluster, twins, "DELETE FROM events WHERE tenant = 2 AND day % 9 = 0", "* FROM marks")
+    twins.script("""
+        UPDATE events SET day = day + 500 WHERE tenant = 2 AND day < 9
+        CREATE TRIGGER watch AFTER DELETE ON even FOR EACH ROW EXECUTE FUNCTION watch()
+        SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off; SET enable_seqscan = off
+        DELETE FROM events USING generate_series(1, 20) i WHERE tenant = 3 + i % 2 AND day = i + i % 2 * 100""")
+    assert twins.same("SELECT max(n) - min(n) FROM seen") == [(18,)], "the partitions take turns"
+    in_batches(cluster, twins, "DELETE FROM events WHERE tenant > 4 AND day < 100")
+    twins.script("TABLE seen\nTABLE marks\nTABLE pins")
+
+
+def ordinary_rows_may_lie_far_apart(test, cluster):
+    twins = Twins(cluster, "scatterer", KINDS + """
+        CREATE TABLE wide (id int PRIMARY KEY, kind int REFERENCES kinds, pad char(500) DEFAULT '') WITH (fillfactor = 10);
+        INSERT INTO wide SELECT generate_series(1, 3400); SET enable_seqscan = off;
+        CREATE TABLE parts (id int REFERENCES wide ON DELETE CASCADE); INSERT INTO parts SELECT id FROM wide""",
+                  {"kinds": None, "parts": "id"})
+    apart = "id = ANY (ARRAY(SELECT generate_series(34, 3400, 34)))"
+    same_error(twins, f"UPDATE wide SET kind = id / 17 + 1 WHERE {apart}", "23503")
+    same_locks(cluster, twins, f"UPDATE wide SET kind = id / 17 WHERE {apart}", "id FROM kinds")
+    in_batches(cluster, twins, f"UPDATE wide SET kind = id / 17 WHERE {apart}", f"DELETE FROM wide WHERE {apart}",
+               "SET enable_hashjoin = off; SET enable_mergejoin = off; "
+               "DELETE FROM wide USING generate_series(200, 1, -1) i WHERE id = i")
+    twins.script("TABLE parts")
+
+
+def keys_may_be_arrays_and_ranges(test, cluster):
+    twins = Twins(cluster, "ranger", """
+        CREATE COLLATION own FROM "C";
+        CREATE VIEW source AS SELECT i, i % 5 k, ARRAY[i, NULL]::numeric[] path, int4range(0, i) span, i::text word
+          FROM generate_series(1, 1500) i;
+        CREATE TABLE paths (k int, path numeric[], PRIMARY KEY (k, path)) PARTITION BY RANGE (path);
+        CREATE TABLE low PARTITION OF paths FOR VALUES FROM (MINVALUE) TO ('{50}'); CREATE TABLE high PARTITION OF paths DEFAULT;
+        CREATE TABLE spans (span int4range PRIMARY KEY, word text UNIQUE);
+        INSERT INTO paths SELECT k, path::numeric(9, 2)[] FROM source; INSERT INTO spans SELECT span, word FROM source;
+        CREATE TABLE uses (i int, k int, path numeric[], span int4range REFERENCES spans,
+                           word text COLLATE own REFERENCES spans (word),
+                           FOREIGN KEY (k, path) REFERENCES paths ON DELETE CASCADE);
+        CREATE TABLE here (LIKE uses, FOREIGN KEY (k, path) REFERENCES paths)""", {"paths": "k", "spans": None, "uses": "k"})
+    fill = "INSERT INTO uses SELECT * FROM source WHERE i < 60 AND i % 3 > 0"
+    same_locks(cluster, twins, fill, "path::text FROM paths", "word FROM spans")
+    for wrong in ("'[0:1]={1,NULL}', NULL, NULL", "'{{1,NULL}}', NULL, NULL", "NULL, 'empty', NULL", "NULL, NULL, 'x'"):
+        same_error(twins, f"{fill} UNION ALL SELECT 1, 1, {wrong}", "23503")
+    in_batches(cluster, twins, "INSERT INTO uses TABLE source", "INSERT INTO here SELECT * FROM source WHERE i < 200",
+               "DELETE FROM paths WHERE path[1] > 1300", "DELETE FROM spans WHERE upper(span) > 1350")
+    for statement in ("DELETE FROM spans WHERE upper(span) >= 1300", "DELETE FROM paths WHERE path[1] BETWEEN 199 AND 220"):
+        same_error(twins, statement, "23503")
+    twins.script("""
+        CREATE TABLE sized (k int, path numeric(9, 2)[], FOREIGN KEY (k, path) REFERENCES paths INITIALLY DEFERRED)
+        INSERT INTO paths SELECT 9, path FROM source WHERE i < 9
+        DROP TABLE here; DELETE FROM paths WHERE k = 9; INSERT INTO paths SELECT 9, path FROM source WHERE i < 9""")
+    twins.script("TABLE uses")
+
+
+def only_the_coordinator_may_know_the_equality(test, cluster):
+    twins = Twins(cluster, "composer", KINDS + """
+        CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+        CREATE TYPE pair AS (a numeric, b text);
+        CREATE TABLE pairs (n int, pair pair, PRIMARY KEY (n, pair)); CREATE TABLE words (word text COLLATE blind PRIMARY KEY);
+        INSERT INTO pairs SELECT id % 7, (id, NULL)::pair FROM kinds; INSERT INTO words SELECT 'w' || id FROM kinds;
+        CREATE TABLE uses (k int REFERENCES kinds, n int, pair pair, word text COLLATE blind REFERENCES words ON DELETE CASCADE,
+                           FOREIGN KEY (n, pair) REFERENCES pairs ON DELETE SET NULL)""", {"kinds": None, "uses": "k"})
+    fill = "INSERT INTO uses SELECT i, i % 7, (i * 1.0, NULL)::pair, 'W' || i FROM generate_series(1, 190) i"
+    same_locks(cluster, twins, fill, "* FROM pairs", "* FROM words")
+    for wrong in ("'(1,b)', NULL", "'(,)', NULL", "NULL, 'x'"):
+        same_error(twins, f"{fill} UNION ALL SELECT 1, 1, {wrong}", "23503")
+    in_batches(cluster, twins, fill)
+    for statement in ("DELETE FROM pairs WHERE (pair).a % 3 > 0", "DELETE FROM words WHERE length(word) = 4"):
+        same_locks(cluster, twins, statement, "k FROM uses")
+        in_batches(cluster, twins, statement)
+    twins.script("TABLE uses")
+
+
 def keys_may_have_users_types(test, cluster):
     for server in (cluster, *cluster.groups.values()):
         AdminSession(server)("CREATE EXTENSION citext")
@@ -105,5 +186,6 @@ def a_partitioned_parent_is_read_with_the_latest_snapshot(test, cluster):
         twins.script("ROLLBACK")
 
 
-main(an_ordinary_child_is_checked_in_batches, an_ordinary_parent_acts_in_batches, keys_may_have_users_types,
-     a_partitioned_parent_is_read_with_the_latest_snapshot, shared=logging_groups)
+main(an_ordinary_child_is_checked_in_batches, an_ordinary_parent_acts_in_batches, ordinary_partitions_cascade_in_batches,
+     ordinary_rows_may_lie_far_apart, keys_may_be_arrays_and_ranges, only_the_coordinator_may_know_the_equality,
+     keys_may_have_users_types, a_partitioned_parent_is_read_with_the_latest_snapshot, shared=logging_groups)
