@@ -43,7 +43,8 @@ bool DrainsOuterSide(Plan* plan, bool drained) {
     case T_Hash:
       return true;
     case T_Agg:
-      return drained || castNode(Agg, plan)->aggstrategy != AGG_SORTED;
+      return drained || castNode(Agg, plan)->aggstrategy == AGG_PLAIN ||
+             castNode(Agg, plan)->aggstrategy == AGG_HASHED;
     case T_WindowAgg:
       return drained && castNode(WindowAgg, plan)->runCondition == NIL;
     case T_LockRows:

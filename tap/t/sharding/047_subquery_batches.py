@@ -108,6 +108,7 @@ def only_what_postgresql_evaluates_can_fail(test, cluster):
         SELECT (SELECT id {OWN} AND t.id < i - 3) FROM picks p WHERE i < 20 -- 21000
         SELECT (SELECT id {OWN} AND t.id < i - 3) FROM picks p ORDER BY i LIMIT 5
         SELECT {FAILS} FROM picks p ORDER BY i LIMIT 5
+        SELECT i::money, sum({FAILS}) FROM picks p GROUP BY GROUPING SETS ((i::money), (topic)) LIMIT 2
         SELECT {COUNT} / (i - 6) FROM picks p ORDER BY i LIMIT 5
         SELECT {COUNT} FROM picks p WHERE 1 / (i - 6) < 9 LIMIT 5
         SELECT {COUNT} FROM picks p WHERE i < 6 OR id > (SELECT i FROM picks) LIMIT 5
