@@ -306,8 +306,9 @@ class ChildQuery {
       }
     }
     const char* condition = text->data;
+    const bool stays_here = branches > 1 && !GroupsCanFilter();
     for (int i = 0; branches > 1 && i < key_->nkeys; ++i) {
-      if (key_->conkey[i] == distribution_key || !GroupsCanFilter()) {
+      if (key_->conkey[i] == distribution_key || stays_here) {
         condition = psprintf("%s AND (%s)", OneOf(i, keys_), condition);
       }
     }
