@@ -2,6 +2,7 @@
 
 #include "extension/sharding/coordinator.h"
 #include "extension/sharding/plan/merge.h"
+#include "extension/sharding/plan/printing.h"
 #include "pgcommon/compat_planner.h"
 
 extern "C" {

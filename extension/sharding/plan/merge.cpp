@@ -209,8 +209,11 @@ Node* LimitOfChunk(const Query* query) {
                                COERCE_EXPLICIT_CALL));
   };
   Node* half = BigInteger(PG_INT64_MAX / 2);
-  return call(F_INT8PL, call(F_INT8SMALLER, query->limitCount, half),
-              call(F_INT8SMALLER, OrZero(query->limitOffset), half));
+  // The coordinator refuses a negative one, but may read ahead before it does.
+  const auto clamped = [&](Node* count) {
+    return call(F_INT8LARGER, call(F_INT8SMALLER, count, half), BigInteger(0));
+  };
+  return call(F_INT8PL, clamped(query->limitCount), clamped(OrZero(query->limitOffset)));
 }
 
 Node* AllOf(List* conditions) {

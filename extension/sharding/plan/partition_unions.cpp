@@ -2,6 +2,7 @@
 
 #include "extension/sharding/codec.h"
 #include "extension/sharding/plan/locus.h"
+#include "extension/sharding/plan/printing.h"
 #include "extension/sharding/table/ddl.h"
 #include "extension/sharding/table/pruning.h"
 #include "extension/sharding/table/scan.h"

@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/paths.h"
 #include "extension/sharding/plan/policies.h"
+#include "extension/sharding/plan/printing.h"
 #include "extension/sharding/plan/read_ahead.h"
 #include "extension/sharding/plan/standby_split.h"
 #include "extension/sharding/plan/surplus_rows.h"
@@ -283,6 +284,11 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   }
   plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
+  // If a guard fails, any chunk gives the same result, but not so for a subquery.
+  if (plan.route != NIL && !split.fragment->hasSubLinks) {
+    List* guards = shipment.GuardsAmong(Conjuncts(split.fragment->jointree->quals), AND_EXPR);
+    plan.route = list_make1(Guarded(AsNode(linitial(plan.route)), guards));
+  }
   plan.spec.may_raise =
       !AnyInTree(plan.parameters, 0, [](Node* node, int) { return IsA(node, Var); }) ||
       MayRaise(split.fragment);

@@ -1,6 +1,7 @@
 #include "extension/sharding/plan/scan_clauses.h"
 
 #include "extension/sharding/plan/merge.h"
+#include "extension/sharding/plan/printing.h"
 #include "extension/sharding/table/row_locks.h"
 
 extern "C" {
@@ -43,7 +44,8 @@ const char* OrderAndLimit(PlannerInfo* root, Oid relation, Shipment& shipment) {
     key = ForMember(root, shipment.relation, key);
     const TypeCacheEntry* type =
         lookup_type_cache(exprType(key), TYPECACHE_LT_OPR | TYPECACHE_GT_OPR);
-    if (!shipment.Accepts(key) || clause->sortop >= FirstGenbkiObjectId ||
+    if (!shipment.Accepts(key) || !shipment.AcceptsOutput(key) ||
+        clause->sortop >= FirstGenbkiObjectId ||
         (clause->sortop != type->lt_opr && clause->sortop != type->gt_opr)) {
       return nullptr;
     }

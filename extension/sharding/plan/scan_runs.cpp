@@ -14,14 +14,15 @@ struct ScanRun {
   Lookup* lookup;
 };
 
-List* RunsOfBranches(PlanState** branches, int count, PartitionPruneState* pruning,
-                     const List* ways) {
+List* RunsOfBranches(PlanState* node, PartitionPruneState* pruning, const List* ways) {
+  const std::span<PlanState*> branches = BranchesOf(node);
+  const int count = static_cast<int>(branches.size());
   const Bitmapset* chosen = pruning != nullptr && pruning->do_exec_prune && count > 0
                                 ? compat::MatchingBranches(pruning)
                                 : bms_add_range(nullptr, 0, count - 1);
   List* runs = NIL;
   for (int i = bms_next_member(chosen, -1); i >= 0; i = bms_next_member(chosen, i)) {
-    runs = list_concat(runs, RunsBelow(branches[i], ways));
+    runs = list_concat(runs, RunsBelow(branches[static_cast<Size>(i)], ways));
   }
   return runs;
 }
@@ -57,15 +58,19 @@ List* WaysToScans(const Bitmapset* parameters, Plan* plan, bool limited, bool op
         }
       }
       break;
+    case T_Limit:
+      // With a count of 0, nothing below it runs.
+      below = WaysToScans(parameters, outerPlan(plan), true,
+                          optional || DependsOnRow(castNode(Limit, plan)->limitCount));
+      break;
     case T_Hash:
     case T_Material:
-    case T_Limit:
     case T_Result:
     case T_Memoize:
     case T_Sort:
     case T_Agg:
     case T_Unique:
-      below = WaysToScans(parameters, outerPlan(plan), limited || IsA(plan, Limit), optional);
+      below = WaysToScans(parameters, outerPlan(plan), limited, optional);
       break;
     default:
       for (Plan* branch : Each<Plan>(BranchesOf(plan))) {
@@ -79,11 +84,11 @@ List* RunsBelow(PlanState* node, const List* ways) {
   if (node == nullptr || !list_member_ptr(ways, node->plan)) {
     return NIL;
   }
-  if (auto* append = reinterpret_cast<AppendState*>(node); IsA(node, AppendState)) {
-    return RunsOfBranches(append->appendplans, append->as_nplans, append->as_prune_state, ways);
+  if (IsA(node, AppendState)) {
+    return RunsOfBranches(node, castNode(AppendState, node)->as_prune_state, ways);
   }
-  if (auto* merge = reinterpret_cast<MergeAppendState*>(node); IsA(node, MergeAppendState)) {
-    return RunsOfBranches(merge->mergeplans, merge->ms_nplans, merge->ms_prune_state, ways);
+  if (IsA(node, MergeAppendState)) {
+    return RunsOfBranches(node, castNode(MergeAppendState, node)->ms_prune_state, ways);
   }
   if (IsDistributedScan(node->plan)) {
     return list_make1(&(*New<ScanRun>() = {node, NextLookup(node)}));

@@ -3,6 +3,7 @@
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
 #include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/using_joins.h"
@@ -11,10 +12,8 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
-#include "parser/parsetree.h"
 #include "rewrite/rewriteManip.h"
 #include "utils/fmgroids.h"
-#include "utils/ruleutils.h"
 }
 
 #include <algorithm>
@@ -229,29 +228,57 @@ Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
   return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
 }
 
-Node* Hoist(Shipment& shipment, Node* tree, int top_depth, bool conditional) {
+struct HoistContext {
+  bool conditional = false;  // in a branch of CASE or COALESCE
+  bool filters = false;      // elsewhere, a guard would make an expression differ from its GROUP BY
+  List* guards = NIL;
+};
+
+Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
   return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
-    if (!conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr))) {
-      if (shipment.IsValue(node, depth)) {
-        return ParameterFor(shipment, node, depth);
-      }
-      // Every row meets the first condition.
-      const void* first = IsA(node, CaseExpr)
-                              ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
-                              : nullptr;
-      return Substitute(node, depth, [&](Node* part, int) {
-        const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
-        return frame ? nullptr : Hoist(shipment, part, depth, part != first);
-      });
+    if (node != tree && (IsA(node, Query) || IsA(node, FromExpr))) {
+      return Hoist(shipment, node, depth, {context.conditional, IsA(node, FromExpr)});
     }
-    return IsWorthHoisting(node, conditional) && shipment.IsValue(node, depth)
-               ? ParameterFor(shipment, node, depth)
-               : nullptr;
+    if (context.filters && (is_andclause(node) || is_orclause(node))) {
+      const BoolExpr* junction = castNode(BoolExpr, node);
+      HoistContext inner = context;
+      inner.guards = list_concat_copy(
+          context.guards, shipment.GuardsAmong(junction->args, junction->boolop, depth));
+      Node* operands = Hoist(shipment, AsNode(junction->args), depth, inner);
+      return AsNode(makeBoolExpr(junction->boolop, castNode(List, operands), -1));
+    }
+    const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
+    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
+      return ParameterFor(shipment, Guarded(node, context.guards), depth);
+    }
+    if (!branches) {
+      return nullptr;
+    }
+    // Every row meets the first condition.
+    const void* first = IsA(node, CaseExpr)
+                            ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
+                            : nullptr;
+    return Substitute(node, depth, [&](Node* part, int) {
+      const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
+      return frame ? nullptr
+                   : Hoist(shipment, part, depth, {part != first, context.filters, context.guards});
+    });
+  });
+}
+
+// Of a parameterized output: whether it could fail for an outer row that has no inner one.
+bool MayRaiseEarly(Node* output, const List* parameters) {
+  return AnyInTree(output, 0, [parameters](Node* node, int) {
+    if (!IsA(node, Param) || castNode(Param, node)->paramkind != PARAM_EXTERN) {
+      return false;
+    }
+    void* value = list_nth(parameters, castNode(Param, node)->paramid - 1);
+    return DependsOnRow(value) && MayRaise(value);
   });
 }
 
 // The planner turns COLLATE into a relabeling, which prints as a mere cast.
-bool HidesCollation(Node* node, int /*depth*/) {
+bool HidesCollation(Node* node) {
   if (!IsA(node, RelabelType)) {
     return false;
   }
@@ -270,24 +297,10 @@ bool HasFixedText(Oid type) {
          category == TYPCATEGORY_NETWORK || std::ranges::find(kFixed, type) != kFixed.end();
 }
 
-bool MayReadSettings(Node* node, int /*depth*/) {
+bool MayReadSettings(Node* node) {
   return IsA(node, CoerceViaIO)
              ? !HasFixedText(getBaseType(exprType(AsNode(castNode(CoerceViaIO, node)->arg))))
              : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
-}
-
-// With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
-template <typename Print>
-char* PrintForGroup(Node* tree, bool qualify, Print print) {
-  const bool extended = AnyInTree(tree, 0, UsesExtension);
-  const int level = NewGUCNestLevel();
-  if (qualify || extended) {
-    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-                      GUC_ACTION_SAVE, true, 0, false);
-  }
-  char* text = print(extended ? DecodeOperands(tree) : tree);
-  AtEOXact_GUC(true, level);
-  return text;
 }
 
 }  // namespace
@@ -308,97 +321,59 @@ bool Shipment::IsValue(void* expression, int depth) const {
          !expression_returns_set(AsNode(expression));
 }
 
+List* Shipment::GuardsAmong(const List* operands, BoolExprType kind, int depth) const {
+  List* guards = NIL;
+  for (Expr* operand : Each<Expr>(operands)) {
+    if (IsValue(operand, depth) && !MayRaise(operand)) {
+      BooleanTest* guard = makeNode(BooleanTest);
+      guard->arg = operand;
+      guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
+      guards = lappend(guards, guard);
+    }
+  }
+  return guards;
+}
+
 Node* Shipment::Parameterize(void* node) {
-  Node* copy = Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, false);
+  Node* copy =
+      Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, {.filters = !IsA(node, Query)});
   AnyInTree(copy, 0, SpellOut);
   return copy;
 }
 
 bool Shipment::Accepts(void* node) const {
-  Node* copy = Shipment{relation}.Parameterize(node);
-  return Ships(copy) && !AnyInTree(copy, 0, HidesCollation) &&
-         !AnyInTree(copy, 0, has_settings ? &UsesExtension : &MayReadSettings);
+  Shipment trial = {relation};
+  Node* copy = trial.Parameterize(node);
+  return Ships(copy) && !AnyInTree(copy, 0, [&](Node* part, int depth) {
+           return HidesCollation(part) ||
+                  (has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
+                  (IsA(part, TargetEntry) && MayRaiseEarly(part, trial.parameters));
+         });
 }
 
 bool Shipment::AcceptsOutput(void* expression) const {
-  return IsStoredLeaf(Shipment{relation}.Parameterize(expression)) || Accepts(expression);
+  Shipment trial = {relation};
+  Node* copy = trial.Parameterize(expression);
+  return (IsStoredLeaf(copy) || Accepts(expression)) && !MayRaiseEarly(copy, trial.parameters);
 }
 
-List* ColumnNames(Oid relation) {
-  Relation table = table_open(relation, NoLock);
-  List* names = NIL;
-  for (int i = 0; i < table->rd_att->natts; ++i) {
-    const FormData_pg_attribute* column = TupleDescAttr(table->rd_att, i);
-    names =
-        lappend(names, makeString(pstrdup(column->attisdropped ? "" : NameStr(column->attname))));
-  }
-  table_close(table, NoLock);
-  return names;
+Expr* NullUnless(Expr* condition, Expr* value) {
+  CaseWhen* branch = makeNode(CaseWhen);
+  branch->expr = condition;
+  branch->result = value;
+  CaseExpr* choice = makeNode(CaseExpr);
+  choice->casetype = exprType(AsNode(value));
+  choice->casecollid = exprCollation(AsNode(value));
+  choice->args = list_make1(branch);
+  choice->defresult =
+      AsExpr(makeNullConst(choice->casetype, exprTypmod(AsNode(value)), choice->casecollid));
+  return AsExpr(choice);
 }
 
-void NameEntry(RangeTblEntry* entry, char* name, List* columns) {
-  RangeTblEntry* named = makeNode(RangeTblEntry);
-  named->rtekind = RTE_CTE;
-  named->ctename = name;
-  named->eref = makeAlias(entry->eref->aliasname, columns);
-  named->inFromCl = true;
-  *entry = *named;
-}
-
-char* PrintQuery(Query* query, Shipment& shipment) {
-  query = castNode(Query, shipment.Parameterize(query));
-  RangeTblEntry* target =
-      query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
-  bool ordinary = target == nullptr;
-  ForEachRangeEntry(query, [&](RangeTblEntry* entry) {
-    entry->inFromCl = true;  // or the printer would skip the tables of rules
-    if (entry->rtekind == RTE_SUBQUERY) {
-      entry->alias = entry->eref;  // a view has none
-    } else if (const std::optional<Table> table = FindTable(entry->relid);
-               table && entry != target) {
-      NameEntry(entry, table->ChunkName(), ColumnNames(entry->relid));
-      ordinary = false;
-    }
-  });
-  AnyInTree(query, -1, [](Node* node, int) {
-    if (IsA(node, Query)) {
-      SpellOutJoins(castNode(Query, node));
-    }
-    return false;
-  });
-  const auto print = [&] {
-    return PrintForGroup(AsNode(query), ordinary,
-                         [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
-  };
-  if (target != nullptr) {
-    // The printer needs the real table here, so its name is cut out afterwards.
-    target->alias = makeAlias("pgquorum target", NIL);
-    target->inFromCl = false;
-    target->inh = true;
-    const char* verb = query->commandType == CMD_UPDATE ? "UPDATE " : "DELETE FROM ";
-    const char* text = strstr(print(), verb) + strlen(verb);
-    for (bool quoted = false; quoted || *text != ' '; ++text) {
-      quoted = quoted != (*text == '"');
-    }
-    return psprintf("%s%s%s", verb, FindTable(target->relid)->ChunkName(), text);
-  }
-  query->isReturn = false;  // of the body of an SQL function
-  // The printer qualifies columns only if there are several entries. In ORDER BY and DISTINCT ON, a
-  // bare name would mean an output of that name.
-  RangeTblEntry* unused = makeNode(RangeTblEntry);
-  unused->rtekind = RTE_RESULT;
-  unused->eref = makeAlias("unused", NIL);
-  query->rtable = lappend(list_copy(query->rtable), unused);
-  return print();
-}
-
-char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
-  Node* own = Substitute(shipment.Parameterize(expression), 0, [relation](Node* node, int) {
-    return IsA(node, Var) ? AsNode(KeyColumn(relation, castNode(Var, node)->varattno, 1)) : nullptr;
-  });
-  return PrintForGroup(own, false, [relation](Node* tree) {
-    return deparse_expression(tree, deparse_context_for("t", relation), false, false);
-  });
+Node* Guarded(Node* value, List* guards) {
+  return guards == NIL || !MayRaise(value)
+             ? value
+             : AsNode(NullUnless(make_ands_explicit(guards), AsExpr(value)));
 }
 
 }  // namespace pgquorum::sharding

@@ -19,17 +19,14 @@ struct Shipment {
   bool AcceptsOutput(void* expression) const;
   // Whether the coordinator can evaluate it before the fragment runs.
   bool IsValue(void* expression, int depth = 0) const;
+  // For operands of AND or OR: tests of values, one of which fails if the rest does not matter.
+  List* GuardsAmong(const List* operands, BoolExprType kind, int depth = 0) const;
   // A copy for printing.
   Node* Parameterize(void* node);
 };
 
-// The text of a query whose tables are named as their chunks, or by schema if they are ordinary.
-char* PrintQuery(Query* query, Shipment& shipment);
-// The text of an expression on the columns of one table.
-char* PrintExpression(void* expression, Oid relation, Shipment& shipment);
-// An empty one for a dropped column.
-List* ColumnNames(Oid relation);
-// Makes the entry print as this unqualified name.
-void NameEntry(RangeTblEntry* entry, char* name, List* columns);
+Expr* NullUnless(Expr* condition, Expr* value);
+// A value that can fail is computed only if all `guards` hold.
+Node* Guarded(Node* value, List* guards);
 
 }  // namespace pgquorum::sharding

@@ -1,5 +1,6 @@
 #include "extension/sharding/plan/subquery_placement.h"
 
+#include "extension/sharding/plan/shipping.h"
 #include "extension/sharding/plan/subquery_node.h"
 
 extern "C" {
@@ -49,19 +50,6 @@ void ComputeBelow(Plan* plan, const List* places) {
     *place = AsExpr(makeVarFromTargetEntry(OUTER_VAR, tlist_member(*place, columns)));
   }
   outerPlan(plan) = ProjectionAbove(outerPlan(plan), columns, plan);
-}
-
-Expr* NullUnless(Expr* condition, Expr* value) {
-  CaseWhen* branch = makeNode(CaseWhen);
-  branch->expr = condition;
-  branch->result = value;
-  CaseExpr* choice = makeNode(CaseExpr);
-  choice->casetype = exprType(AsNode(value));
-  choice->casecollid = exprCollation(AsNode(value));
-  choice->args = list_make1(branch);
-  choice->defresult =
-      AsExpr(makeNullConst(choice->casetype, exprTypmod(AsNode(value)), choice->casecollid));
-  return AsExpr(choice);
 }
 
 struct AggregateCall {

@@ -15,13 +15,6 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-bool DependsOnRow(Node* expression) {
-  return AnyInTree(expression, 0, [](Node* node, int) {
-    return IsA(node, Var) || IsA(node, Aggref) || IsA(node, CaseTestExpr) ||
-           (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_EXTERN);
-  });
-}
-
 // A generic plan evaluates such a call only when a row reaches it.
 bool HasParameter(void* call) {
   return AnyInTree(call, 0, [](Node* node, int) { return IsA(node, Param); });
@@ -106,6 +99,13 @@ bool ScanAllowsSurplusRows(const ScanPlan& scan, bool anew) {
 }
 
 }  // namespace
+
+bool DependsOnRow(void* expression) {
+  return AnyInTree(expression, 0, [](Node* node, int) {
+    return IsA(node, Var) || IsA(node, Aggref) || IsA(node, CaseTestExpr) ||
+           (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_EXTERN);
+  });
+}
 
 bool MayRaise(void* tree) {
   return AnyInTree(tree, 0, NodeMayRaise) || contain_volatile_functions(AsNode(tree));

@@ -10,6 +10,8 @@ extern "C" {
 
 namespace pgquorum::sharding {
 
+// Whether its value can change within one run of the statement.
+bool DependsOnRow(void* expression);
 // Of a query or expression: whether it may fail for some rows, or is volatile.
 bool MayRaise(void* tree);
 // Whether nobody can tell that more of its rows are read. `anew`: or that it runs more often.

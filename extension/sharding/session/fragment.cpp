@@ -18,12 +18,14 @@ bool IsEmptySearch(const ParamExternData& parameter) {
          DatumGetTSQuery(parameter.value)->size == 0;
 }
 
-const char* WithEmptySearch(const char* sql, int parameter) {
+}  // namespace
+
+char* ReplaceParameter(const char* sql, int number, const char* replacement) {
   StringInfo text = makeStringInfo();
   for (bool quoted = false; *sql != '\0';) {
     char* end = nullptr;
-    if (*sql == '$' && !quoted && strtol(sql + 1, &end, 10) == parameter) {
-      appendStringInfoString(text, "(''::pg_catalog.tsquery)");
+    if (*sql == '$' && !quoted && strtol(sql + 1, &end, 10) == number) {
+      appendStringInfoString(text, replacement);
       sql = end;
     } else {
       quoted = quoted != (*sql == '"');
@@ -32,8 +34,6 @@ const char* WithEmptySearch(const char* sql, int parameter) {
   }
   return text->data;
 }
-
-}  // namespace
 
 void Fragment::Write(StringInfo out) const {
   const auto type_there = [this](Oid type) {
@@ -46,7 +46,7 @@ void Fragment::Write(StringInfo out) const {
   };
   const char* text = sql;
   for (int i = 0; i < count; ++i) {
-    text = is_spelled(i) ? WithEmptySearch(text, i + 1) : text;
+    text = is_spelled(i) ? ReplaceParameter(text, i + 1, "(''::pg_catalog.tsquery)") : text;
   }
   PutBytes(out, text);
   Put(out, count);

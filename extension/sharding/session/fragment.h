@@ -24,6 +24,9 @@ struct Fragment {
   void Write(StringInfo out) const;
 };
 
+// In the text of a fragment, whose literals hold no dollar sign or double quote.
+char* ReplaceParameter(const char* sql, int number, const char* replacement);
+
 struct ScanCounters {
   int64 processed = 0;
   int64 scanned = 0;

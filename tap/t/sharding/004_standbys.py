@@ -123,7 +123,8 @@ def a_standby_takes_a_library_setting_or_is_left_out(test, cluster):
 
 
 def names_do_not_change_a_split_query(test, cluster):
-    sources = [f"extension/sharding/{name}" for name in ("plan/shipping.cpp", "plan/merge.cpp", "shard/plans.cpp", "protocol.h")]
+    sources = [f"extension/sharding/{name}"
+               for name in ("plan/shipping.cpp", "plan/printing.cpp", "plan/merge.cpp", "shard/plans.cpp", "protocol.h")]
     session = Session(cluster)
     session("SET pgquorum.distributed_query_threshold = 0; CREATE TABLE named AS SELECT generate_series(1, 900) n")
     await_standbys(session, "SELECT /*+ PARALLEL(3) */ count(*) FROM named", 2)

@@ -3,7 +3,7 @@
 from pgquorum_tap import main
 from pgquorum_tap.protocol import SYNC, Client, bind, execute, parse
 from pgquorum_tap.sharding import in_background
-from pgquorum_tap.tenants import EVENTS, in_batches, logging_groups, same_locks, second_sessions, tickets
+from pgquorum_tap.tenants import EVENTS, in_batches, logging_groups, rows_sent, same_locks, second_sessions, tickets
 from pgquorum_tap.waiting import wait_for
 
 PICKS = """
@@ -164,6 +164,52 @@ def current_of_finds_the_row_that_a_portal_has_returned(test, cluster):
     twins.script("DELETE FROM parent WHERE CURRENT OF c RETURNING i\nCOMMIT\nFETCH ALL FROM c")
 
 
+def an_outer_value_fails_only_if_a_row_reaches_it(test, cluster):
+    twins = tickets(cluster, "divider")
+    outer = "FROM (VALUES (7, 0, 'x('), (1, 5, '20300105')) p (tenant, n, v)"  # the first has no tickets
+    for subquery in (f"sum(t.id * (100 / n)) {OWN}",
+                     f"count(*) {OWN} AND CASE WHEN votes > 0 THEN t.id = v::int ELSE title = v END",
+                     f"title {OWN} AND CASE WHEN t.id = 3 THEN 100 / n > 0 END",
+                     f"max(CASE WHEN t.id > 999 THEN 100 / (n - 5) END) {OWN} AND t.id = ANY (ARRAY[n, 9])",
+                     f"count(*) {OWN} AND title ~ v",
+                     f"t.id / n {OWN} GROUP BY 1 HAVING t.id / n > 3 ORDER BY 1 LIMIT 1",
+                     f"max(opened - v::timestamptz) {OWN}",
+                     f"count(*) FILTER (WHERE opened < v::timestamptz) {OWN}",
+                     f"t.id {OWN} ORDER BY opened - v::timestamptz LIMIT 1",
+                     f"v::date + t.id {OWN} ORDER BY t.id LIMIT 1",
+                     "sum(t.id / n) FROM tickets t LIMIT n"):
+        twins.script(f"SELECT (SELECT {subquery}) {outer}")
+        twins.script(f"SELECT * {outer}, LATERAL (SELECT {subquery}) s")
+    twins.script(f"""
+        SELECT (SELECT sum(t.id * (100 / (n - 5))) {OWN}) {outer} -- 22012
+        SELECT (SELECT t.id FROM tickets t ORDER BY 1 LIMIT 1 OFFSET -n) {outer} -- 2201X
+        SELECT (SELECT t.id FROM tickets t ORDER BY 1 LIMIT -n OFFSET 1) {outer} -- 2201W""")
+
+
+def a_test_of_a_value_guards_its_conversion(test, cluster):
+    twins = tickets(cluster, "searcher")
+    for condition, value in (("tenant = 1 AND ($1 = '' OR opened < $1::timestamptz)", "2030-01-05"),
+                             ("opened < $1::timestamptz AND $1 <> ''", "2030-01-05"),
+                             ("NOT ($1 <> '' AND (id = 200 OR opened < $1::timestamptz))", "2030-01-05"),
+                             ("$1 <> '' AND tenant = $1::int", "3")):
+        query = f"SELECT count(*) FROM tickets WHERE {condition}"
+        twins.script(f"DEALLOCATE ALL; PREPARE q (text) AS {query}")
+        for argument in ("''", f"'{value}'", "NULL"):
+            assert rows_sent(twins, f"EXECUTE q ({argument})") <= 2
+        twins.script(f"SELECT ({query.replace('$1', 'v')}) FROM unnest(ARRAY['', '{value}', NULL]) v")
+    twins.script("EXECUTE q ('x') -- 22P02")
+
+
+def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
+    tickets(cluster, "setter").script("""
+        BEGIN; SET enable_seqscan = off; SET enable_bitmapscan = off; SET app.t = 1
+        DECLARE c CURSOR FOR SELECT tenant, current_setting('app.t') FROM tickets WHERE tenant = current_setting('app.t')::int
+        FETCH 2 FROM c
+        SET app.t = 2
+        FETCH ALL FROM c
+        COMMIT""")
+
+
 def a_changed_row_gets_its_own_answer(test, cluster):
     for name, keys in (("waiter", {}), ("spreader", {"picks": "i"})):
         twins = tickets(cluster, name, PICKS, **keys)
@@ -184,5 +230,6 @@ def a_changed_row_gets_its_own_answer(test, cluster):
 
 main(subqueries_run_in_batches, the_inner_side_may_be_a_join, only_what_postgresql_evaluates_can_fail,
      aggregates_with_filters_and_windows_run_them_in_batches, a_limit_bounds_the_sort_below,
-     current_of_finds_the_row_that_a_portal_has_returned,
+     current_of_finds_the_row_that_a_portal_has_returned, an_outer_value_fails_only_if_a_row_reaches_it,
+     a_test_of_a_value_guards_its_conversion, a_cursor_reads_a_setting_as_an_index_scan_does,
      cursors_and_merge_joins_keep_their_position, a_changed_row_gets_its_own_answer, shared=logging_groups)

@@ -1,0 +1,128 @@
+#include "extension/sharding/plan/printing.h"
+
+#include "extension/sharding/catalog.h"
+#include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/locus.h"
+#include "extension/sharding/plan/surplus_rows.h"
+#include "extension/sharding/plan/using_joins.h"
+#include "extension/sharding/session/fragment.h"
+
+extern "C" {
+#include "parser/parsetree.h"
+#include "utils/ruleutils.h"
+}
+
+namespace pgquorum::sharding {
+namespace {
+
+// With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
+template <typename Print>
+char* PrintForGroup(Node* tree, bool qualify, Print print) {
+  const bool extended = AnyInTree(tree, 0, UsesExtension);
+  const int level = NewGUCNestLevel();
+  if (qualify || extended) {
+    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+                      GUC_ACTION_SAVE, true, 0, false);
+  }
+  char* text = print(extended ? DecodeOperands(tree) : tree);
+  AtEOXact_GUC(true, level);
+  return text;
+}
+
+// A group's planner evaluates what it can from the parameters, even if no row would reach it. One
+// server does not do so with outer columns, so subqueries hide them. COALESCE keeps ANY (…) from
+// taking the subquery for its own.
+char* HideOuterValues(char* text, void* tree, List* parameters) {
+  if (!DependsOnRow(parameters) || !MayRaise(tree)) {
+    return text;
+  }
+  for (int number = 1; number <= list_length(parameters); ++number) {
+    if (DependsOnRow(list_nth(parameters, number - 1))) {
+      text = ReplaceParameter(text, number, psprintf("(COALESCE((SELECT $%d)))", number));
+    }
+  }
+  return text;
+}
+
+}  // namespace
+
+List* ColumnNames(Oid relation) {
+  Relation table = table_open(relation, NoLock);
+  List* names = NIL;
+  for (int i = 0; i < table->rd_att->natts; ++i) {
+    const FormData_pg_attribute* column = TupleDescAttr(table->rd_att, i);
+    names =
+        lappend(names, makeString(pstrdup(column->attisdropped ? "" : NameStr(column->attname))));
+  }
+  table_close(table, NoLock);
+  return names;
+}
+
+void NameEntry(RangeTblEntry* entry, char* name, List* columns) {
+  RangeTblEntry* named = makeNode(RangeTblEntry);
+  named->rtekind = RTE_CTE;
+  named->ctename = name;
+  named->eref = makeAlias(entry->eref->aliasname, columns);
+  named->inFromCl = true;
+  *entry = *named;
+}
+
+char* PrintQuery(Query* original, Shipment& shipment) {
+  Query* query = castNode(Query, shipment.Parameterize(original));
+  RangeTblEntry* target =
+      query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
+  bool ordinary = target == nullptr;
+  ForEachRangeEntry(query, [&](RangeTblEntry* entry) {
+    entry->inFromCl = true;  // or the printer would skip the tables of rules
+    if (entry->rtekind == RTE_SUBQUERY) {
+      entry->alias = entry->eref;  // a view has none
+    } else if (const std::optional<Table> table = FindTable(entry->relid);
+               table && entry != target) {
+      NameEntry(entry, table->ChunkName(), ColumnNames(entry->relid));
+      ordinary = false;
+    }
+  });
+  AnyInTree(query, -1, [](Node* node, int) {
+    if (IsA(node, Query)) {
+      SpellOutJoins(castNode(Query, node));
+    }
+    return false;
+  });
+  const auto print = [&] {
+    char* text = PrintForGroup(AsNode(query), ordinary,
+                         [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
+return HideOuterValues(text, original, shipment.parameters);
+  };
+  if (target != nullptr) {
+    // The printer needs the real table here, so its name is cut out afterwards.
+    target->alias = makeAlias("pgquorum target", NIL);
+    target->inFromCl = false;
+    target->inh = true;
+    const char* verb = query->commandType == CMD_UPDATE ? "UPDATE " : "DELETE FROM ";
+    const char* text = strstr(print(), verb) + strlen(verb);
+    for (bool quoted = false; quoted || *text != ' '; ++text) {
+      quoted = quoted != (*text == '"');
+    }
+    return psprintf("%s%s%s", verb, FindTable(target->relid)->ChunkName(), text);
+  }
+  query->isReturn = false;  // of the body of an SQL function
+  // The printer qualifies columns only if there are several entries. In ORDER BY and DISTINCT ON, a
+  // bare name would mean an output of that name.
+  RangeTblEntry* unused = makeNode(RangeTblEntry);
+  unused->rtekind = RTE_RESULT;
+  unused->eref = makeAlias("unused", NIL);
+  query->rtable = lappend(list_copy(query->rtable), unused);
+  return print();
+}
+
+char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
+  Node* own = Substitute(shipment.Parameterize(expression), 0, [relation](Node* node, int) {
+    return IsA(node, Var) ? AsNode(KeyColumn(relation, castNode(Var, node)->varattno, 1)) : nullptr;
+  });
+  char* text = PrintForGroup(own, false, [relation](Node* tree) {
+    return deparse_expression(tree, deparse_context_for("t", relation), false, false);
+  });
+return HideOuterValues(text, expression, shipment.parameters);
+}
+
+}  // namespace pgquorum::sharding
