@@ -89,9 +89,10 @@ char* PrintQuery(Query* original, Shipment& shipment) {
     return false;
   });
   const auto print = [&] {
-    char* text = PrintForGroup(AsNode(query), ordinary,
-                         [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
-return HideOuterValues(text, original, shipment.parameters);
+    char* text = PrintForGroup(AsNode(query), ordinary, [](Node* tree) {
+      return pg_get_querydef(castNode(Query, tree), false);
+    });
+    return HideOuterValues(text, original, shipment.parameters);
   };
   if (target != nullptr) {
     // The printer needs the real table here, so its name is cut out afterwards.
@@ -122,7 +123,7 @@ char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
   char* text = PrintForGroup(own, false, [relation](Node* tree) {
     return deparse_expression(tree, deparse_context_for("t", relation), false, false);
   });
-return HideOuterValues(text, expression, shipment.parameters);
+  return HideOuterValues(text, expression, shipment.parameters);
 }
 
 }  // namespace pgquorum::sharding
