@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <bitset>
 #include <span>
 #include <utility>
 
@@ -90,9 +91,7 @@ Datum ReadMarkedText(const StringInfoData& bytes, Oid type) {
   return value;
 }
 
-}  // namespace
-
-Oid StorageType(Oid type) {
+Oid LookUpStorageType(Oid type) {
   type = getBaseType(type);
   HeapTuple tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
   const auto* form = reinterpret_cast<Form_pg_type>(GETSTRUCT(tuple));
@@ -106,6 +105,21 @@ Oid StorageType(Oid type) {
     stored = InvalidOid;
   }
   ReleaseSysCache(tuple);
+  return stored;
+}
+
+}  // namespace
+
+// Planning asks many times for each query, and built-in types never change.
+Oid StorageType(Oid type) {
+  static std::bitset<FirstGenbkiObjectId> stored_as_is;
+  if (type < FirstGenbkiObjectId && stored_as_is[type]) {
+    return type;
+  }
+  const Oid stored = LookUpStorageType(type);
+  if (stored == type) {
+    stored_as_is[type] = true;
+  }
   return stored;
 }
 

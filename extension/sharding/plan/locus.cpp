@@ -135,9 +135,9 @@ HashEquality HashEquality::Of(Node* condition) {
     const HashEquality is = {WithoutRelabeling(linitial(call->args)),
                              WithoutRelabeling(lsecond(call->args)), any};
     const Oid family = HashFamily(exprType(is.left));
-    const bool hashes_alike =
-        OidIsValid(family) && op_in_opfamily(call->opno, family) &&
-        family == HashFamily(any ? get_base_element_type(exprType(is.right)) : exprType(is.right));
+    const Oid other = any ? get_base_element_type(exprType(is.right)) : exprType(is.right);
+    const bool hashes_alike = OidIsValid(family) && op_in_opfamily(call->opno, family) &&
+                              (other == exprType(is.left) || family == HashFamily(other));
     return hashes_alike ? is : HashEquality();
   };
   if (IsA(condition, ScalarArrayOpExpr) && castNode(ScalarArrayOpExpr, condition)->useOr) {

@@ -80,6 +80,13 @@ bool ReducesRows(const Query* query) {
          query->distinctClause != NIL || query->hasWindowFuncs;
 }
 
+// Such a query has nothing to push down or read ahead but what its table's scan does.
+bool OnlyScansTable(const Query* query) {
+  return query->commandType == CMD_SELECT && list_length(query->rtable) == 1 &&
+         rt_fetch(1, query->rtable)->rtekind == RTE_RELATION && !query->hasSubLinks &&
+         query->cteList == NIL && query->rowMarks == NIL && !ReducesRows(query);
+}
+
 ScanPlan PlanFor(const Census& census, const PlanRequest& request) {
   ScanPlan plan;
   plan.spec.chunks = census.chunks;
@@ -317,7 +324,7 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
 
 PlannedStmt* PlanWithFragments(Query* query, const PlanRequest& request) {
   // During ALTER TABLE, only a table scan brings the chunks up to date.
-  if (ValidatesRows()) {
+  if (ValidatesRows() || (request.parallel <= 1 && OnlyScansTable(query))) {
     return request.Plan(query);
   }
   if (RangeTblEntry* parent =

@@ -25,7 +25,8 @@ namespace {
 bool IsPlain(Node* expression) {
   const Oid type = exprType(expression);
   const bool leaf = IsA(expression, Var) || IsA(expression, Param);
-  return StorageType(type) == (leaf ? getBaseType(type) : type) &&
+  const Oid stored = StorageType(type);
+  return (stored == type || (leaf && stored == getBaseType(type))) &&
          exprCollation(expression) < FirstNormalObjectId;
 }
 
@@ -303,6 +304,20 @@ bool MayReadSettings(Node* node) {
              : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
 }
 
+// The commonest condition, which needs no parameterized copy to be judged.
+bool IsSimpleComparison(Node* node) {
+  if (!IsA(node, OpExpr) || castNode(OpExpr, node)->opresulttype != BOOLOID) {
+    return false;
+  }
+  for (Node* operand : Each(castNode(OpExpr, node)->args)) {
+    if (!(IsA(operand, Const) || IsStoredLeaf(operand)) || OidIsValid(exprCollation(operand)) ||
+        StorageType(exprType(operand)) != exprType(operand)) {
+      return false;
+    }
+  }
+  return IsKnownExpression(node) && !CallsForeignFunction(node);
+}
+
 }  // namespace
 
 bool Shipment::IsValue(void* expression, int depth) const {
@@ -342,6 +357,9 @@ Node* Shipment::Parameterize(void* node) {
 }
 
 bool Shipment::Accepts(void* node) const {
+  if (IsSimpleComparison(AsNode(node))) {
+    return true;
+  }
   Shipment trial = {relation};
   Node* copy = trial.Parameterize(node);
   return Ships(copy) && !AnyInTree(copy, 0, [&](Node* part, int depth) {
