@@ -311,7 +311,7 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
          Each<RangeTblEntry>(IsA(node, Query) ? castNode(Query, node)->rtable : NIL)) {
       // From PostgreSQL 16 on, the subquery that a view became has the view's lock and privileges.
       if (entry->rtekind == RTE_RELATION ||
-          (entry->rtekind == RTE_SUBQUERY && OidIsValid(entry->relid))) {
+          (entry->rtekind == RTE_SUBQUERY && entry->rellockmode != NoLock)) {
         RangeTblEntry* copy = compat::CopyRangeEntry(castNode(Query, node), entry, split.merge);
         copy->rtekind = RTE_RELATION;
         copy->subquery = nullptr;

@@ -43,6 +43,9 @@ def random_statements_agree(test, cluster):
         twins.spread(f"SET distributed_query = {seed % 5 != 0}; SET pgquorum.broadcast_limit = {seed % 3 * 1000}")
         rows = twins.same(statements.query())
         answered += isinstance(rows, list) and len(rows) > 0
+        if seed % 8 == 1:
+            for statement in (f"PREPARE q AS {statements.query()}", "EXECUTE q", "EXECUTE q", "DEALLOCATE ALL"):
+                twins.same(statement)
         if seed % 4 == 0:
             table = statements.pick("a", "b", "by_n", "ref")
             check = f"SELECT * FROM {table} t LEFT JOIN a USING (k, n)", f"SELECT t.* FROM a JOIN {table} t USING (n)"

@@ -238,7 +238,20 @@ def extensions_run_where_the_groups_have_them(test, cluster):
     assert rows_sent(twins, join) == 5
 
 
-main(unneeded_functions_and_triggers_do_not_run, groups_send_only_the_page, policies_go_along_and_hide_their_rows,
+def a_plan_on_a_view_is_reused(test, cluster):
+    twins = tickets(cluster, "reuser", "CREATE VIEW shown AS TABLE tickets;")
+    twins.script("PREPARE q AS SELECT count(*) FROM shown JOIN notes USING (tenant, id) WHERE tenant = 1")
+    assert rows_sent(twins, "EXECUTE q") == 1
+    twins.script("""
+        CREATE OR REPLACE VIEW shown AS SELECT * FROM tickets WHERE id < 9
+        EXECUTE q
+        EXECUTE q
+        REVOKE SELECT ON shown FROM reuser
+        EXECUTE q -- 42501""")
+
+
+main(a_plan_on_a_view_is_reused,
+     unneeded_functions_and_triggers_do_not_run, groups_send_only_the_page, policies_go_along_and_hide_their_rows,
      queues_lock_only_what_they_take, changes_and_upserts_go_in_batches, foreign_keys_are_checked_in_batches,
      a_locked_reference_row_gets_no_children, text_search_runs_at_the_groups, extensions_run_where_the_groups_have_them,
      shared=logging_groups)
