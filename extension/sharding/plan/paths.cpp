@@ -4,6 +4,7 @@
 #include "extension/sharding/plan/group_objects.h"
 #include "extension/sharding/plan/printing.h"
 #include "extension/sharding/plan/scan_clauses.h"
+#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
@@ -136,7 +137,10 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   plan.spec.chunks = table.chunks;
   plan.spec.joins = path->path.param_info != nullptr ? kNestedLoopJoin : 0;
   if (const HashEquality route = RouteOfTable(table, rel, plan.recheck); route.right != nullptr) {
-    plan.route = list_make1(route.right);
+    // The scan finds its chunk before the executor tests the conditions without columns.
+    List* guards =
+        root->hasPseudoConstantQuals ? GuardsOf(castNode(List, root->parse->jointree->quals)) : NIL;
+    plan.route = list_make1(Guarded(route.right, DependsOnRow(guards) ? NIL : guards));
     plan.spec.route_is_array = route.any;
   }
   const char* tid = !plan.spec.keeps_rows ? "" : plan.columns == NIL ? "ctid" : "ctid, ";

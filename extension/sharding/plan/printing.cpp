@@ -29,17 +29,47 @@ char* PrintForGroup(Node* tree, bool qualify, Print print) {
   return text;
 }
 
+// The numbers of those that have an outer row's values and feed an expression that can fail.
+Bitmapset* FallibleOuterParameters(Node* tree, List* parameters) {
+  const auto is_parameter = [](Node* node, ParamKind kind) {
+    return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
+  };
+  tree = Copy(tree);
+  AnyInTree(tree, 0, [&](Node* node, int) {
+    if (is_parameter(node, PARAM_EXTERN) &&
+        DependsOnRow(list_nth(parameters, castNode(Param, node)->paramid - 1))) {
+      castNode(Param, node)->paramkind = PARAM_EXEC;
+    }
+    return false;
+  });
+  Bitmapset* numbers = nullptr;
+  const auto collect = [&](Node* node, int) {
+    numbers = is_parameter(node, PARAM_EXEC)
+                  ? bms_add_member(numbers, castNode(Param, node)->paramid)
+                  : numbers;
+    return false;
+  };
+  AnyInTree(tree, -1, [&](Node* node, int depth) {
+    const bool needs_rows =
+        IsA(node, Query) || IsA(node, SubLink) || IsA(node, Aggref) || IsA(node, WindowFunc);
+    // The planner may put a subquery's output into any expression.
+    if ((IsA(node, TargetEntry) && depth > 0) || (!needs_rows && NodeMayRaise(node, depth))) {
+      AnyInTree(node, 0, collect);
+    }
+    return false;
+  });
+  return numbers;
+}
+
 // A group's planner evaluates what it can from the parameters, even if no row would reach it. One
 // server does not do so with outer columns, so subqueries hide them. COALESCE keeps ANY (…) from
 // taking the subquery for its own.
-char* HideOuterValues(char* text, void* tree, List* parameters) {
-  if (!DependsOnRow(parameters) || !MayRaise(tree)) {
-    return text;
-  }
-  for (int number = 1; number <= list_length(parameters); ++number) {
-    if (DependsOnRow(list_nth(parameters, number - 1))) {
-      text = ReplaceParameter(text, number, psprintf("(COALESCE((SELECT $%d)))", number));
-    }
+char* HideOuterValues(char* text, Node* tree, List* parameters) {
+  const Bitmapset* hidden =
+      DependsOnRow(parameters) ? FallibleOuterParameters(tree, parameters) : nullptr;
+  for (int number = bms_next_member(hidden, -1); number >= 0;
+       number = bms_next_member(hidden, number)) {
+    text = ReplaceParameter(text, number, psprintf("(COALESCE((SELECT $%d)))", number));
   }
   return text;
 }
@@ -67,8 +97,8 @@ void NameEntry(RangeTblEntry* entry, char* name, List* columns) {
   *entry = *named;
 }
 
-char* PrintQuery(Query* original, Shipment& shipment) {
-  Query* query = castNode(Query, shipment.Parameterize(original));
+char* PrintQuery(Query* query, Shipment& shipment) {
+  query = castNode(Query, shipment.Parameterize(query));
   RangeTblEntry* target =
       query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
   bool ordinary = target == nullptr;
@@ -92,7 +122,7 @@ char* PrintQuery(Query* original, Shipment& shipment) {
     char* text = PrintForGroup(AsNode(query), ordinary, [](Node* tree) {
       return pg_get_querydef(castNode(Query, tree), false);
     });
-    return HideOuterValues(text, original, shipment.parameters);
+    return HideOuterValues(text, AsNode(query), shipment.parameters);
   };
   if (target != nullptr) {
     // The printer needs the real table here, so its name is cut out afterwards.
@@ -123,7 +153,7 @@ char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
   char* text = PrintForGroup(own, false, [relation](Node* tree) {
     return deparse_expression(tree, deparse_context_for("t", relation), false, false);
   });
-  return HideOuterValues(text, expression, shipment.parameters);
+  return HideOuterValues(text, own, shipment.parameters);
 }
 
 }  // namespace pgquorum::sharding

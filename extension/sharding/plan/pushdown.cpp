@@ -291,10 +291,13 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   }
   plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
-  // If a guard fails, any chunk gives the same result, but not so for a subquery.
-  if (plan.route != NIL && !split.fragment->hasSubLinks) {
-    List* guards = shipment.GuardsAmong(Conjuncts(split.fragment->jointree->quals), AND_EXPR);
-    plan.route = list_make1(Guarded(AsNode(linitial(plan.route)), guards));
+  // If a guard fails, any chunk gives the same result, but not so for a subquery outside WHERE.
+  if (const Query* part = split.fragment;
+      plan.route != NIL &&
+      !checkExprHasSubLink(AsNode(list_make5(part->targetList, part->havingQual, part->limitCount,
+                                             part->limitOffset, part->windowClause)))) {
+    plan.route = list_make1(
+        Guarded(AsNode(linitial(plan.route)), GuardsOf(Conjuncts(part->jointree->quals))));
   }
   plan.spec.may_raise =
       !AnyInTree(plan.parameters, 0, [](Node* node, int) { return IsA(node, Var); }) ||

@@ -229,11 +229,48 @@ Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
   return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
 }
 
+// The values among the operands of AND or OR that can be evaluated before all others.
+List* LeadingValues(const Shipment& shipment, const List* operands, int depth) {
+  constexpr int kMaxGuards = 8;  // each is repeated in all parameters behind it
+  List* values = NIL;
+  bool leads = true;
+  for (Node* operand : Each(operands)) {
+    const bool is_value = list_length(values) < kMaxGuards && shipment.IsValue(operand, depth);
+    leads = leads && is_value;
+    values = leads || (is_value && !MayRaise(operand)) ? lappend(values, operand) : values;
+  }
+  return values;
+}
+
+// True unless the operand decides its AND or OR.
+BooleanTest* GuardFor(Node* operand, BoolExprType kind) {
+  BooleanTest* guard = makeNode(BooleanTest);
+  guard->arg = AsExpr(operand);
+  guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
+  return guard;
+}
+
 struct HoistContext {
   bool conditional = false;  // in a branch of CASE or COALESCE
   bool filters = false;      // elsewhere, a guard would make an expression differ from its GROUP BY
   List* guards = NIL;
 };
+
+Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context);
+
+// The guards come first, so that the group does not compute with the nulls behind them.
+Node* HoistOperands(Shipment& shipment, const BoolExpr* junction, int depth, HoistContext context) {
+  const List* values = LeadingValues(shipment, junction->args, depth);
+  List* operands = NIL;
+  for (Node* value : Each(values)) {
+    operands = lappend(operands, Hoist(shipment, value, depth, context));
+    context.guards = lappend(list_copy(context.guards), GuardFor(value, junction->boolop));
+  }
+  for (Node* other : Each(list_difference_ptr(junction->args, values))) {
+    operands = lappend(operands, Hoist(shipment, other, depth, context));
+  }
+  return AsNode(makeBoolExpr(junction->boolop, operands, -1));
+}
 
 Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
   return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
@@ -241,12 +278,7 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
       return Hoist(shipment, node, depth, {context.conditional, IsA(node, FromExpr)});
     }
     if (context.filters && (is_andclause(node) || is_orclause(node))) {
-      const BoolExpr* junction = castNode(BoolExpr, node);
-      HoistContext inner = context;
-      inner.guards = list_concat_copy(
-          context.guards, shipment.GuardsAmong(junction->args, junction->boolop, depth));
-      Node* operands = Hoist(shipment, AsNode(junction->args), depth, inner);
-      return AsNode(makeBoolExpr(junction->boolop, castNode(List, operands), -1));
+      return HoistOperands(shipment, castNode(BoolExpr, node), depth, context);
     }
     const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
     if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
@@ -274,7 +306,7 @@ bool MayRaiseEarly(Node* output, const List* parameters) {
       return false;
     }
     void* value = list_nth(parameters, castNode(Param, node)->paramid - 1);
-    return DependsOnRow(value) && MayRaise(value);
+    return DependsOnRow(value) && MayRejectInput(value);
   });
 }
 
@@ -330,28 +362,20 @@ bool Shipment::IsValue(void* expression, int depth) const {
                       return (IsA(node, Param) && castNode(Param, node)->paramkind > PARAM_EXEC) ||
                              IsA(node, SubLink) || IsA(node, SubPlan) || IsA(node, Aggref) ||
                              IsA(node, GroupingFunc) || IsA(node, WindowFunc) ||
-                             IsA(node, PlaceHolderVar) || IsA(node, CaseTestExpr);
+                             IsA(node, PlaceHolderVar) || IsA(node, CurrentOfExpr) ||
+                             IsA(node, CaseTestExpr);
                     }) &&
          !contain_volatile_functions(AsNode(expression)) &&
          !expression_returns_set(AsNode(expression));
 }
 
-List* Shipment::GuardsAmong(const List* operands, BoolExprType kind, int depth) const {
-  List* guards = NIL;
-  for (Expr* operand : Each<Expr>(operands)) {
-    if (IsValue(operand, depth) && !MayRaise(operand)) {
-      BooleanTest* guard = makeNode(BooleanTest);
-      guard->arg = operand;
-      guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
-      guards = lappend(guards, guard);
-    }
-  }
-  return guards;
-}
-
 Node* Shipment::Parameterize(void* node) {
-  Node* copy =
-      Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, {.filters = !IsA(node, Query)});
+  HoistContext context = {.filters = !IsA(node, Query)};
+  if (const auto* query = static_cast<Query*>(node);
+      IsA(node, Query) && query->commandType == CMD_UPDATE) {
+    context.guards = GuardsOf(Conjuncts(query->jointree->quals));
+  }
+  Node* copy = Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, context);
   AnyInTree(copy, 0, SpellOut);
   return copy;
 }
@@ -386,6 +410,14 @@ Expr* NullUnless(Expr* condition, Expr* value) {
   choice->defresult =
       AsExpr(makeNullConst(choice->casetype, exprTypmod(AsNode(value)), choice->casecollid));
   return AsExpr(choice);
+}
+
+List* GuardsOf(const List* conditions) {
+  List* guards = NIL;
+  for (Node* value : Each(LeadingValues({}, conditions, 0))) {
+    guards = lappend(guards, GuardFor(value, AND_EXPR));
+  }
+  return guards;
 }
 
 Node* Guarded(Node* value, List* guards) {

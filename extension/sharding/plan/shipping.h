@@ -19,13 +19,13 @@ struct Shipment {
   bool AcceptsOutput(void* expression) const;
   // Whether the coordinator can evaluate it before the fragment runs.
   bool IsValue(void* expression, int depth = 0) const;
-  // For operands of AND or OR: tests of values, one of which fails if the rest does not matter.
-  List* GuardsAmong(const List* operands, BoolExprType kind, int depth = 0) const;
   // A copy for printing.
   Node* Parameterize(void* node);
 };
 
 Expr* NullUnless(Expr* condition, Expr* value);
+// Tests without columns. If one fails, no row meets `conditions`.
+List* GuardsOf(const List* conditions);
 // A value that can fail is computed only if all `guards` hold.
 Node* Guarded(Node* value, List* guards);
 

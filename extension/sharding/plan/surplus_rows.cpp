@@ -6,6 +6,7 @@
 
 extern "C" {
 #include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
 }
 
 #include <algorithm>
@@ -40,7 +41,51 @@ bool IsSimpleAggregate(const Aggref* call) {
                                         : std::ranges::find(kNames, name) != kNames.end();
 }
 
-// Apart from its arguments. A leakproof function fails for no value.
+// Sums, products and casts of numbers, and whatever is computed from times.
+bool CanOnlyOverflow(Node* call) {
+  const auto* function = reinterpret_cast<FuncExpr*>(call);
+  const auto* operation = reinterpret_cast<OpExpr*>(call);
+  bool takes_numbers = false;
+  if (IsA(call, OpExpr) && operation->opno < FirstGenbkiObjectId) {
+    takes_numbers = strpbrk(get_opname(operation->opno), "+-*") != nullptr;
+  } else if (IsA(call, FuncExpr) && function->funcid < FirstGenbkiObjectId) {
+    takes_numbers = function->funcformat == COERCE_EXPLICIT_CAST ||
+                    function->funcformat == COERCE_IMPLICIT_CAST;
+  } else {
+    return false;
+  }
+  for (Node* operand : Each(IsA(call, OpExpr) ? operation->args : function->args)) {
+    const TYPCATEGORY category = TypeCategory(exprType(operand));
+    if (DependsOnRow(operand) && category != TYPCATEGORY_DATETIME &&
+        category != TYPCATEGORY_TIMESPAN && !(takes_numbers && category == TYPCATEGORY_NUMERIC)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool JoinAllowsSurplusRows(Plan* join, List* clauses, bool anew) {
+  return !MayRaise(list_make2(clauses, reinterpret_cast<Join*>(join)->joinqual)) &&
+         AllowsSurplusRows(outerPlan(join), anew) &&
+         AllowsSurplusRows(innerPlan(join), anew || IsA(join, NestLoop));
+}
+
+bool ScanAllowsSurplusRows(const ScanPlan& scan, bool anew) {
+  return scan.spec.lock == kNoRowLock && !scan.spec.writes &&
+         !(anew && (scan.spec.may_raise || scan.inputs != NIL ||
+                    MayRaise(list_make3(scan.parameters, scan.route, scan.recheck))));
+}
+
+}  // namespace
+
+bool DependsOnRow(void* expression) {
+  return AnyInTree(expression, 0, [](Node* node, int) {
+    return IsA(node, Var) || IsA(node, Aggref) || IsA(node, CaseTestExpr) ||
+           (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_EXTERN);
+  });
+}
+
+// A leakproof function fails for no value.
 bool NodeMayRaise(Node* node, int /*depth*/) {
   switch (nodeTag(node)) {
     case T_Query:
@@ -65,6 +110,8 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
     case T_CoalesceExpr:
     case T_RowExpr:
       return false;
+    case T_ArrayExpr:
+      return castNode(ArrayExpr, node)->multidims;
     case T_Aggref:
       return !IsSimpleAggregate(castNode(Aggref, node));
     case T_OpExpr:
@@ -86,24 +133,9 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
   }
 }
 
-bool JoinAllowsSurplusRows(Plan* join, List* clauses, bool anew) {
-  return !MayRaise(list_make2(clauses, reinterpret_cast<Join*>(join)->joinqual)) &&
-         AllowsSurplusRows(outerPlan(join), anew) &&
-         AllowsSurplusRows(innerPlan(join), anew || IsA(join, NestLoop));
-}
-
-bool ScanAllowsSurplusRows(const ScanPlan& scan, bool anew) {
-  return scan.spec.lock == kNoRowLock && !scan.spec.writes &&
-         !(anew && (scan.spec.may_raise || scan.inputs != NIL ||
-                    MayRaise(list_make3(scan.parameters, scan.route, scan.recheck))));
-}
-
-}  // namespace
-
-bool DependsOnRow(void* expression) {
-  return AnyInTree(expression, 0, [](Node* node, int) {
-    return IsA(node, Var) || IsA(node, Aggref) || IsA(node, CaseTestExpr) ||
-           (IsA(node, Param) && castNode(Param, node)->paramkind != PARAM_EXTERN);
+bool MayRejectInput(void* tree) {
+  return AnyInTree(tree, 0, [](Node* node, int depth) {
+    return NodeMayRaise(node, depth) && !CanOnlyOverflow(node);
   });
 }
 

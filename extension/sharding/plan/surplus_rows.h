@@ -14,6 +14,10 @@ namespace pgquorum::sharding {
 bool DependsOnRow(void* expression);
 // Of a query or expression: whether it may fail for some rows, or is volatile.
 bool MayRaise(void* tree);
+// The same, but for results that are out of their type's range.
+bool MayRejectInput(void* tree);
+// Of one node, apart from its arguments.
+bool NodeMayRaise(Node* node, int depth);
 // Whether nobody can tell that more of its rows are read. `anew`: or that it runs more often.
 bool AllowsSurplusRows(Plan* plan, bool anew);
 // The same for further runs of a Distributed Scan at the groups alone.

@@ -177,6 +177,8 @@ def an_outer_value_fails_only_if_a_row_reaches_it(test, cluster):
                      f"count(*) FILTER (WHERE opened < v::timestamptz) {OWN}",
                      f"t.id {OWN} ORDER BY opened - v::timestamptz LIMIT 1",
                      f"v::date + t.id {OWN} ORDER BY t.id LIMIT 1",
+                     f"sum(s.id * (100 / m)) FROM (SELECT t.id, n m {OWN}) s",
+                     f"count(*) {OWN} AND (t.id / greatest(votes, length(concat(n))) > 1 OR n = 5)",
                      "sum(t.id / n) FROM tickets t LIMIT n"):
         twins.script(f"SELECT (SELECT {subquery}) {outer}")
         twins.script(f"SELECT * {outer}, LATERAL (SELECT {subquery}) s")
@@ -184,6 +186,10 @@ def an_outer_value_fails_only_if_a_row_reaches_it(test, cluster):
         SELECT (SELECT sum(t.id * (100 / (n - 5))) {OWN}) {outer} -- 22012
         SELECT (SELECT t.id FROM tickets t ORDER BY 1 LIMIT 1 OFFSET -n) {outer} -- 2201X
         SELECT (SELECT t.id FROM tickets t ORDER BY 1 LIMIT -n OFFSET 1) {outer} -- 2201W""")
+    for condition in ("opened > now() - n * interval '1 day'", "t.id = ANY (ARRAY[n, 3])"):
+        query = f"SELECT (SELECT sum(votes::float) FILTER (WHERE {condition}) {OWN}) {outer}"
+        assert rows_sent(twins, query) == 2
+        assert "(SELECT $" not in str(twins.spread(f"EXPLAIN VERBOSE {query}"))
 
 
 def a_test_of_a_value_guards_its_conversion(test, cluster):
@@ -191,13 +197,22 @@ def a_test_of_a_value_guards_its_conversion(test, cluster):
     for condition, value in (("tenant = 1 AND ($1 = '' OR opened < $1::timestamptz)", "2030-01-05"),
                              ("opened < $1::timestamptz AND $1 <> ''", "2030-01-05"),
                              ("NOT ($1 <> '' AND (id = 200 OR opened < $1::timestamptz))", "2030-01-05"),
+                             ("length($1) = 0 OR opened < $1::timestamptz", "2030-01-05"),
+                             ("$1 <> '' AND tenant = $1::int AND EXISTS (SELECT FROM notes WHERE tenant = tickets.tenant)", "3"),
                              ("$1 <> '' AND tenant = $1::int", "3")):
         query = f"SELECT count(*) FROM tickets WHERE {condition}"
         twins.script(f"DEALLOCATE ALL; PREPARE q (text) AS {query}")
         for argument in ("''", f"'{value}'", "NULL"):
             assert rows_sent(twins, f"EXECUTE q ({argument})") <= 2
         twins.script(f"SELECT ({query.replace('$1', 'v')}) FROM unnest(ARRAY['', '{value}', NULL]) v")
-    twins.script("EXECUTE q ('x') -- 22P02")
+    twins.script("""
+        EXECUTE q ('x') -- 22P02
+        PREPARE change (text) AS UPDATE tickets SET opened = $1::timestamptz WHERE $1 <> '' RETURNING *
+        EXECUTE change ('')
+        EXECUTE change ('2030-01-05')
+        SET plan_cache_mode = force_generic_plan; PREPARE scan (text) AS SELECT * FROM tickets WHERE $1 <> '' AND tenant = $1::int
+        EXECUTE scan ('')
+        EXECUTE scan ('3')""")
 
 
 def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
