@@ -111,6 +111,25 @@ HashEquality RouteOfTable(const Table& table, const RelOptInfo* rel, List* condi
                          {rel->relid});
 }
 
+// A scan finds its chunk before the executor tests the conditions without columns above it.
+List* GuardsOfTable(const PlannerInfo* root, const RelOptInfo* rel) {
+  const Bitmapset* own = IS_OTHER_REL(rel) ? rel->top_parent_relids : rel->relids;
+  const auto is_table = [own](Node* node, int) {
+    return IsA(node, RangeTblRef) && bms_is_member(castNode(RangeTblRef, node)->rtindex, own);
+  };
+  List* guards = NIL;
+  AnyInTree(
+      root->hasPseudoConstantQuals ? root->parse->jointree : nullptr, 0, [&](Node* node, int) {
+        if (IsA(node, FromExpr) && AnyInTree(node, 0, is_table)) {
+          for (Node* guard : Each(GuardsOf(castNode(List, castNode(FromExpr, node)->quals)))) {
+            guards = DependsOnRow(guard) ? guards : lappend(guards, guard);
+          }
+        }
+        return false;
+      });
+  return guards;
+}
+
 Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* targets,
                     List* clauses, List* /*children*/) {
   Relation relation = table_open(planner_rt_fetch(rel->relid, root)->relid, NoLock);
@@ -137,10 +156,7 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   plan.spec.chunks = table.chunks;
   plan.spec.joins = path->path.param_info != nullptr ? kNestedLoopJoin : 0;
   if (const HashEquality route = RouteOfTable(table, rel, plan.recheck); route.right != nullptr) {
-    // The scan finds its chunk before the executor tests the conditions without columns.
-    List* guards =
-        root->hasPseudoConstantQuals ? GuardsOf(castNode(List, root->parse->jointree->quals)) : NIL;
-    plan.route = list_make1(Guarded(route.right, DependsOnRow(guards) ? NIL : guards));
+    plan.route = list_make1(Guarded(route.right, GuardsOfTable(root, rel)));
     plan.spec.route_is_array = route.any;
   }
   const char* tid = !plan.spec.keeps_rows ? "" : plan.columns == NIL ? "ctid" : "ctid, ";

@@ -229,25 +229,37 @@ Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
   return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
 }
 
-// The values among the operands of AND or OR that can be evaluated before all others.
-List* LeadingValues(const Shipment& shipment, const List* operands, int depth) {
-  constexpr int kMaxGuards = 8;  // each is repeated in all parameters behind it
+// Those that the coordinator can evaluate in any order.
+List* SafeValues(const Shipment& shipment, const List* operands, int depth) {
   List* values = NIL;
-  bool leads = true;
   for (Node* operand : Each(operands)) {
-    const bool is_value = list_length(values) < kMaxGuards && shipment.IsValue(operand, depth);
-    leads = leads && is_value;
-    values = leads || (is_value && !MayRaise(operand)) ? lappend(values, operand) : values;
+    if (shipment.IsValue(operand, depth) && !MayRaise(operand)) {
+      values = lappend(values, operand);
+    }
   }
   return values;
 }
 
-// True unless the operand decides its AND or OR.
-BooleanTest* GuardFor(Node* operand, BoolExprType kind) {
-  BooleanTest* guard = makeNode(BooleanTest);
-  guard->arg = AsExpr(operand);
-  guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
-  return guard;
+// Each is true unless its operand decides the AND or OR.
+List* GuardsFor(const List* operands, BoolExprType kind) {
+  List* guards = NIL;
+  for (Expr* operand : Each<Expr>(operands)) {
+    BooleanTest* guard = makeNode(BooleanTest);
+    guard->arg = operand;
+    guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
+    guards = lappend(guards, guard);
+  }
+  return guards;
+}
+
+// Any other node could turn the null of a guarded value into something that fails.
+bool PassesNullOn(Node* node) {
+  if (IsA(node, OpExpr) || IsA(node, FuncExpr) || IsA(node, ScalarArrayOpExpr)) {
+    return !check_functions_in_node(
+        node, [](Oid function, void*) { return !func_strict(function); }, nullptr);
+  }
+  return IsA(node, Query) || IsA(node, List) || IsA(node, TargetEntry) || IsA(node, BoolExpr) ||
+         IsA(node, RelabelType) || IsA(node, CoerceViaIO);
 }
 
 struct HoistContext {
@@ -260,16 +272,11 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
 
 // The guards come first, so that the group does not compute with the nulls behind them.
 Node* HoistOperands(Shipment& shipment, const BoolExpr* junction, int depth, HoistContext context) {
-  const List* values = LeadingValues(shipment, junction->args, depth);
-  List* operands = NIL;
-  for (Node* value : Each(values)) {
-    operands = lappend(operands, Hoist(shipment, value, depth, context));
-    context.guards = lappend(list_copy(context.guards), GuardFor(value, junction->boolop));
-  }
-  for (Node* other : Each(list_difference_ptr(junction->args, values))) {
-    operands = lappend(operands, Hoist(shipment, other, depth, context));
-  }
-  return AsNode(makeBoolExpr(junction->boolop, operands, -1));
+  const List* values = SafeValues(shipment, junction->args, depth);
+  context.guards = list_concat_copy(context.guards, GuardsFor(values, junction->boolop));
+  List* ordered = list_concat_copy(values, list_difference_ptr(junction->args, values));
+  Node* operands = Hoist(shipment, AsNode(ordered), depth, context);
+  return AsNode(makeBoolExpr(junction->boolop, castNode(List, operands), -1));
 }
 
 Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
@@ -284,6 +291,9 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
       return ParameterFor(shipment, Guarded(node, context.guards), depth);
     }
+    if (context.guards != NIL && !PassesNullOn(node)) {
+      return Hoist(shipment, node, depth, {context.conditional, context.filters});
+    }
     if (!branches) {
       return nullptr;
     }
@@ -293,8 +303,7 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
                             : nullptr;
     return Substitute(node, depth, [&](Node* part, int) {
       const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
-      return frame ? nullptr
-                   : Hoist(shipment, part, depth, {part != first, context.filters, context.guards});
+      return frame ? nullptr : Hoist(shipment, part, depth, {part != first, context.filters});
     });
   });
 }
@@ -362,8 +371,7 @@ bool Shipment::IsValue(void* expression, int depth) const {
                       return (IsA(node, Param) && castNode(Param, node)->paramkind > PARAM_EXEC) ||
                              IsA(node, SubLink) || IsA(node, SubPlan) || IsA(node, Aggref) ||
                              IsA(node, GroupingFunc) || IsA(node, WindowFunc) ||
-                             IsA(node, PlaceHolderVar) || IsA(node, CurrentOfExpr) ||
-                             IsA(node, CaseTestExpr);
+                             IsA(node, PlaceHolderVar) || IsA(node, CaseTestExpr);
                     }) &&
          !contain_volatile_functions(AsNode(expression)) &&
          !expression_returns_set(AsNode(expression));
@@ -413,11 +421,7 @@ Expr* NullUnless(Expr* condition, Expr* value) {
 }
 
 List* GuardsOf(const List* conditions) {
-  List* guards = NIL;
-  for (Node* value : Each(LeadingValues({}, conditions, 0))) {
-    guards = lappend(guards, GuardFor(value, AND_EXPR));
-  }
-  return guards;
+  return GuardsFor(SafeValues({}, conditions, 0), AND_EXPR);
 }
 
 Node* Guarded(Node* value, List* guards) {

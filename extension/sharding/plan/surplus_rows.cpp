@@ -7,6 +7,7 @@
 extern "C" {
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
+#include "utils/fmgroids.h"
 }
 
 #include <algorithm>
@@ -123,7 +124,8 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
              check_functions_in_node(
                  node,
                  [](Oid function, void* call) {
-                   return !get_func_leakproof(function) &&
+                   return !get_func_leakproof(function) && function != F_LENGTH_TEXT &&
+                          function != F_CARDINALITY &&
                           (function >= FirstGenbkiObjectId || DependsOnRow(AsNode(call)) ||
                            HasParameter(call));
                  },

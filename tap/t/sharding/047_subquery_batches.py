@@ -197,6 +197,7 @@ def a_test_of_a_value_guards_its_conversion(test, cluster):
     for condition, value in (("tenant = 1 AND ($1 = '' OR opened < $1::timestamptz)", "2030-01-05"),
                              ("opened < $1::timestamptz AND $1 <> ''", "2030-01-05"),
                              ("NOT ($1 <> '' AND (id = 200 OR opened < $1::timestamptz))", "2030-01-05"),
+                             ("id > 1 AND ascii($1) > 0 AND ($1::int = 0 OR title = concat('topic', $1))", "3"),
                              ("length($1) = 0 OR opened < $1::timestamptz", "2030-01-05"),
                              ("$1 <> '' AND tenant = $1::int AND EXISTS (SELECT FROM notes WHERE tenant = tickets.tenant)", "3"),
                              ("$1 <> '' AND tenant = $1::int", "3")):
@@ -212,7 +213,13 @@ def a_test_of_a_value_guards_its_conversion(test, cluster):
         EXECUTE change ('2030-01-05')
         SET plan_cache_mode = force_generic_plan; PREPARE scan (text) AS SELECT * FROM tickets WHERE $1 <> '' AND tenant = $1::int
         EXECUTE scan ('')
-        EXECUTE scan ('3')""")
+        EXECUTE scan ('3')
+        PREPARE nested (text) AS SELECT * FROM notes LEFT JOIN
+            (SELECT id, title FROM tickets WHERE $1 <> '' AND tenant = $1::int) t USING (id) FOR SHARE OF notes
+        EXECUTE nested ('')
+        EXECUTE nested ('3')
+        PREPARE lax (text) AS UPDATE tickets SET title = 100 / greatest(length(concat($1, 1)), 0) WHERE $1 <> ''
+        EXECUTE lax ('')""")
 
 
 def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
