@@ -3,6 +3,7 @@
 #include "extension/sharding/plan/lock_node.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/partition_unions.h"
+#include "extension/sharding/plan/route.h"
 #include "extension/sharding/plan/scan_plan.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/subquery_node.h"
@@ -17,9 +18,9 @@
 extern "C" {
 #include "commands/explain.h"
 #include "optimizer/clauses.h"
+#include "optimizer/optimizer.h"
 #include "storage/sinval.h"
 #include "tcop/pquery.h"
-#include "utils/array.h"
 #include "utils/datum.h"
 }
 
@@ -171,24 +172,7 @@ class DistributedScan {
   TupleTableSlot* slot() const { return state_.ss.ss_ScanTupleSlot; }
   ExprContext* context() const { return state_.ss.ps.ps_ExprContext; }
 
-  // Never empty: an aggregate over no rows still has a result.
-  ChunkSet RoutedChunks() {
-    bool is_null = false;
-    Datum value = ExecEvalExprSwitchContext(route_, context(), &is_null);
-    ChunkSet chunks;
-    if (!plan_.spec.route_is_array) {
-      chunks.set(static_cast<Size>(
-          KeyHash(exprType(AsNode(route_->expr)), plan_.spec.chunks).ChunkOf(value, is_null)));
-    } else if (!is_null) {
-      ArrayType* keys = DatumGetArrayTypeP(value);
-      const KeyHash hash(ARR_ELEMTYPE(keys), plan_.spec.chunks);
-      for (ArrayIterator each = array_create_iterator(keys, 0, nullptr);
-           array_iterate(each, &value, &is_null);) {
-        chunks.set(static_cast<Size>(hash.ChunkOf(value, is_null)));
-      }
-    }
-    return chunks.any() ? chunks : ChunkSet(1);
-  }
+  ChunkSet RoutedChunks() { return ChunksOfRoute(route_, context(), plan_.spec); }
 
   void ExplainChunks(ExplainState* output) {
     if (route_ == nullptr || !IsA(route_->expr, Const)) {
@@ -219,6 +203,9 @@ class DistributedScan {
   }
 
   Placement CurrentPlacement() {
+    if (!late_route_ && contain_mutable_functions(AsNode(plan_.route))) {
+      RequireSameRoute(placement_.chunks, RoutedChunks());
+    }
     return late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_;
   }
 

@@ -232,6 +232,18 @@ def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
         COMMIT""")
 
 
+def a_changed_key_is_not_sought_in_the_former_chunk(test, cluster):
+    twins = tickets(cluster, "switcher")
+    for columns in ("id", "count(*)"):
+        query = f"SELECT {columns} FROM tickets WHERE tenant = current_setting('app.t')::int AND id = 1"
+        outcomes = set()
+        for tenant in range(1, 7):
+            twins.script(f"BEGIN; SET app.t = 1; DECLARE c CURSOR FOR {query}; SET app.t = {tenant}")
+            outcomes.add(str(twins.spread.outcome("FETCH ALL FROM c")))
+            twins.script("ROLLBACK")
+        assert outcomes == {"[(1,)]", "0A000"}, outcomes
+
+
 def a_changed_row_gets_its_own_answer(test, cluster):
     for name, keys in (("waiter", {}), ("spreader", {"picks": "i"})):
         twins = tickets(cluster, name, PICKS, **keys)
@@ -254,4 +266,5 @@ main(subqueries_run_in_batches, the_inner_side_may_be_a_join, only_what_postgres
      aggregates_with_filters_and_windows_run_them_in_batches, a_limit_bounds_the_sort_below,
      current_of_finds_the_row_that_a_portal_has_returned, an_outer_value_fails_only_if_a_row_reaches_it,
      a_test_of_a_value_guards_its_conversion, a_cursor_reads_a_setting_as_an_index_scan_does,
+     a_changed_key_is_not_sought_in_the_former_chunk,
      cursors_and_merge_joins_keep_their_position, a_changed_row_gets_its_own_answer, shared=logging_groups)
