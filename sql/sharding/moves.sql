@@ -191,7 +191,9 @@ BEGIN
   m.share := pgquorum_internal.next_share(m, NOT EXISTS (
     SELECT FROM pg_stat_activity WHERE backend_type = 'client backend' AND state = 'active'));
   m.status := CASE WHEN health = 'healthy' THEN 'complete' WHEN health IS NOT NULL OR streamed IS NOT NULL THEN 'moving'
-                   WHEN m.target IN (SELECT node_id FROM system.expected_nodes WHERE NOT expired) THEN 'pending' ELSE 'failed' END;
+                   WHEN m.target IN (SELECT node_id FROM system.expected_nodes WHERE NOT expired) THEN 'pending'
+                   -- It may have just joined, which cluster_health shows a moment later.
+                   WHEN m.target IN (SELECT node_id FROM system.topology) THEN 'moving' ELSE 'failed' END;
   m.progress := CASE m.status WHEN 'complete' THEN 100 ELSE greatest(m.progress, least(coalesce(streamed, 0), 99)) END;
   PERFORM pgquorum_internal.pace_copies(CASE WHEN m.status IN ('pending', 'moving') THEN m.share ELSE 0 END);
   UPDATE pgquorum_internal.shard_move

@@ -122,8 +122,12 @@ def the_copy_of_a_follower_is_paced(test, _):
     assert "holds all" in session.connection.notices[0] and session(status) == [(None, "node2", "pending")]
     join += f" --socket-directory {node.data.parent}"
     joined = in_background(lambda: run("bash", "-c", join, env=environment(cluster, "node1", "node2")))
+    session("""SET statement_timeout = '60s'; DO $$BEGIN  -- as the mover does, but also at the very moment of the join
+               WHILE (pgquorum_internal.current_move()).status = 'pending' LOOP
+                 PERFORM pgquorum_internal.watch_follower(pgquorum_internal.current_move());
+               END LOOP; END$$""")
+    assert session(status) == [(None, "node2", "moving")]
     wait_for(lambda: session("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'BaseBackupThrottle'"), "the copy rests")
-    await_rows(cluster, status, [(None, "node2", "moving")])
     joined.result(300)
     cluster.now_members(["node1", "node2"])
     cluster.start("node2")
