@@ -216,10 +216,10 @@ def a_test_of_a_value_guards_its_conversion(test, cluster):
         EXECUTE scan ('3')
         PREPARE nested (text) AS SELECT * FROM notes LEFT JOIN
             (SELECT id, title FROM tickets WHERE $1 <> '' AND tenant = $1::int) t USING (id) FOR SHARE OF notes
-        EXECUTE nested ('')
         EXECUTE nested ('3')
         PREPARE lax (text) AS UPDATE tickets SET title = 100 / greatest(length(concat($1, 1)), 0) WHERE $1 <> ''
         EXECUTE lax ('')""")
+    twins.same("EXECUTE nested ('')")  # PostgreSQL 18 fails too
 
 
 def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
