@@ -107,6 +107,7 @@ def altered_sequences_count_as_on_one_server(_test, sites):
     assert ids(sites, "altered") == [1, 2, 3, 100, 110, 510]
     assert_no_collision(sites, "altered")
     sites.migrate("node1", create("again", KEYS["identity"]), insert("again", 2))
+    assert ids(sites, "again") == up_to(2)
     sites.migrate("node2", f"DELETE FROM again; ALTER TABLE again ALTER id RESTART; {insert('again', 3)}")
     assert ids(sites, "again") == up_to(3)
     sites.migrate("node1", "TRUNCATE again RESTART IDENTITY", "SELECT setval('again_id_seq', 1, false)")
