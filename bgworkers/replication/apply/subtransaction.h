@@ -2,33 +2,11 @@
 #pragma once
 
 #include "pgcommon/boundary.h"
-#include "pgcommon/guard.h"
-
-extern "C" {
-#include "access/xact.h"
-#include "utils/resowner.h"
-}
+#include "pgcommon/subtransaction.h"
 
 namespace pgquorum::replication::server {
 
-// Nothing is left of `work` if it raises. The caller keeps the status where no error jumps over it.
-template <typename F>
-Status TryInSubtransaction(F work) {
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  BeginInternalSubTransaction(nullptr);
-  MemoryContextSwitchTo(memory);
-  Status status = pg::Try([&] {
-    work();
-    ReleaseCurrentSubTransaction();
-  });
-  if (!status.ok()) {
-    RollbackAndReleaseCurrentSubTransaction();
-  }
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
-  return status;
-}
+using pg::TryInSubtransaction;
 
 // For a displaced row: one that cannot be read, for a renamed enum label or a failing conflict
 // function perhaps, must not hold up the others. Still raises a cancellation or a lock timeout.
