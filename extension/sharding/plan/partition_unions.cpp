@@ -1,6 +1,7 @@
 #include "extension/sharding/plan/partition_unions.h"
 
 #include "extension/sharding/codec.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/printing.h"
 #include "extension/sharding/table/ddl.h"
@@ -68,13 +69,18 @@ void NameParentsIn(Query* level, Node* tree, List* conditions, List*& parents) {
   }
 }
 
-// With the values of parameters and stable functions, which hold for this execution.
+// With the values of parameters and stable functions, which hold for this execution. None if a
+// value fails: the scan raises that error if it needs the value.
 List* WithValues(List* conditions, ParamListInfo parameters) {
   PlannerInfo* root = makeNode(PlannerInfo);
   root->glob = makeNode(PlannerGlobal);
   root->glob->boundParams = parameters;
-  return make_ands_implicit(
-      AsExpr(estimate_expression_value(root, AsNode(make_ands_explicit(Copy(conditions))))));
+  Node* folded = nullptr;
+  const auto fold = [&] {
+    folded = estimate_expression_value(root, AsNode(make_ands_explicit(Copy(conditions))));
+  };
+  CanFail(conditions) ? EvaluateAhead(fold) : fold();
+  return make_ands_implicit(AsExpr(folded));
 }
 
 void AppendUnion(StringInfo text, Relation parent, const List* leaves) {

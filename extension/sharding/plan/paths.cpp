@@ -4,7 +4,7 @@
 #include "extension/sharding/plan/group_objects.h"
 #include "extension/sharding/plan/printing.h"
 #include "extension/sharding/plan/scan_clauses.h"
-#include "extension/sharding/plan/surplus_rows.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"
@@ -62,6 +62,13 @@ const FragmentCall* FragmentCallOf(const RangeTblEntry* entry) {
   return ours ? reinterpret_cast<FragmentCall*>(DatumGetPointer(first->constvalue)) : nullptr;
 }
 
+void DescribeRoute(const PlannerInfo* root, ScanPlan& plan) {
+  // A test without columns can skip the scan, and so can the query above.
+  const bool conditional = root->hasPseudoConstantQuals || root->query_level > 1;
+  plan.spec.route_is_tentative = conditional && CanFail(plan.route);
+  plan.spec.route_is_mutable = contain_mutable_functions(AsNode(plan.route));
+}
+
 Plan* PlanFragment(PlannerInfo* root, RelOptInfo* rel, CustomPath* /*path*/, List* targets,
                    List* clauses, List* /*children*/) {
   const RangeTblEntry* entry = planner_rt_fetch(rel->relid, root);
@@ -72,6 +79,7 @@ Plan* PlanFragment(PlannerInfo* root, RelOptInfo* rel, CustomPath* /*path*/, Lis
     *part = list_truncate(list_copy_tail(ArgumentsOf(entry), next), list_length(*part));
     next += list_length(*part);
   }
+  DescribeRoute(root, plan);
   // An input is read once, and need not be kept.
   for (const SubPlan* input : Each<SubPlan>(plan.inputs)) {
     void*& subplan = lfirst(list_nth_cell(root->glob->subplans, input->plan_id - 1));
@@ -111,25 +119,6 @@ HashEquality RouteOfTable(const Table& table, const RelOptInfo* rel, List* condi
                          {rel->relid});
 }
 
-// A scan finds its chunk before the executor tests the conditions without columns above it.
-List* GuardsOfTable(const PlannerInfo* root, const RelOptInfo* rel) {
-  const Bitmapset* own = IS_OTHER_REL(rel) ? rel->top_parent_relids : rel->relids;
-  const auto is_table = [own](Node* node, int) {
-    return IsA(node, RangeTblRef) && bms_is_member(castNode(RangeTblRef, node)->rtindex, own);
-  };
-  List* guards = NIL;
-  AnyInTree(
-      root->hasPseudoConstantQuals ? root->parse->jointree : nullptr, 0, [&](Node* node, int) {
-        if (IsA(node, FromExpr) && AnyInTree(node, 0, is_table)) {
-          for (Node* guard : Each(GuardsOf(castNode(List, castNode(FromExpr, node)->quals)))) {
-            guards = DependsOnRow(guard) ? guards : lappend(guards, guard);
-          }
-        }
-        return false;
-      });
-  return guards;
-}
-
 Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* targets,
                     List* clauses, List* /*children*/) {
   Relation relation = table_open(planner_rt_fetch(rel->relid, root)->relid, NoLock);
@@ -156,7 +145,8 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   plan.spec.chunks = table.chunks;
   plan.spec.joins = path->path.param_info != nullptr ? kNestedLoopJoin : 0;
   if (const HashEquality route = RouteOfTable(table, rel, plan.recheck); route.right != nullptr) {
-    plan.route = list_make1(Guarded(route.right, GuardsOfTable(root, rel)));
+    plan.route = list_make1(route.right);
+    DescribeRoute(root, plan);
     plan.spec.route_is_array = route.any;
   }
   const char* tid = !plan.spec.keeps_rows ? "" : plan.columns == NIL ? "ctid" : "ctid, ";

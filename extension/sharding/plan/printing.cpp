@@ -2,7 +2,9 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/locus.h"
+#include "extension/sharding/plan/parameters.h"
 #include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/using_joins.h"
 #include "extension/sharding/session/fragment.h"
@@ -15,38 +17,28 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-// With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
-template <typename Print>
-char* PrintForGroup(Node* tree, bool qualify, Print print) {
-  const bool extended = AnyInTree(tree, 0, UsesExtension);
-  const int level = NewGUCNestLevel();
-  if (qualify || extended) {
-    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-                      GUC_ACTION_SAVE, true, 0, false);
-  }
-  char* text = print(extended ? DecodeOperands(tree) : tree);
-  AtEOXact_GUC(true, level);
-  return text;
-}
-
-// The numbers of those that have an outer row's values and feed an expression that can fail.
-Bitmapset* FallibleOuterParameters(Node* tree, List* parameters) {
+// The numbers of those that feed an expression that can fail with an outer row's value, or with the
+// null of a guarded one.
+Bitmapset* ParametersToHide(Node* tree, List* parameters) {
   const auto is_parameter = [](Node* node, ParamKind kind) {
     return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
   };
+  const auto value_of = [parameters](Node* node) {
+    return AsNode(list_nth(parameters, castNode(Param, node)->paramid - 1));
+  };
   tree = Copy(tree);
   AnyInTree(tree, 0, [&](Node* node, int) {
-    if (is_parameter(node, PARAM_EXTERN) &&
-        DependsOnRow(list_nth(parameters, castNode(Param, node)->paramid - 1))) {
+    if (is_parameter(node, PARAM_EXTERN) && DependsOnRow(value_of(node))) {
       castNode(Param, node)->paramkind = PARAM_EXEC;
     }
     return false;
   });
   Bitmapset* numbers = nullptr;
   const auto collect = [&](Node* node, int) {
-    numbers = is_parameter(node, PARAM_EXEC)
-                  ? bms_add_member(numbers, castNode(Param, node)->paramid)
-                  : numbers;
+    if (is_parameter(node, PARAM_EXEC) ||
+        (is_parameter(node, PARAM_EXTERN) && MayBeGuarded(value_of(node)))) {
+      numbers = bms_add_member(numbers, castNode(Param, node)->paramid);
+    }
     return false;
   };
   AnyInTree(tree, -1, [&](Node* node, int depth) {
@@ -61,17 +53,33 @@ Bitmapset* FallibleOuterParameters(Node* tree, List* parameters) {
   return numbers;
 }
 
-// A group's planner evaluates what it can from the parameters, even if no row would reach it. One
-// server does not do so with outer columns, so subqueries hide them. COALESCE keeps ANY (…) from
-// taking the subquery for its own.
-char* HideOuterValues(char* text, Node* tree, List* parameters) {
-  const Bitmapset* hidden =
-      DependsOnRow(parameters) ? FallibleOuterParameters(tree, parameters) : nullptr;
+// A group's planner evaluates what it can from the parameters, even if no row would reach it.
+// Subqueries prevent that. COALESCE keeps ANY (…) from taking the subquery for its own.
+char* HideValues(char* text, Node* tree, List* parameters) {
+  bool may_hide = false;
+  for (Node* value : Each(parameters)) {
+    may_hide = may_hide || DependsOnRow(value) || MayBeGuarded(value);
+  }
+  const Bitmapset* hidden = may_hide ? ParametersToHide(tree, parameters) : nullptr;
   for (int number = bms_next_member(hidden, -1); number >= 0;
        number = bms_next_member(hidden, number)) {
     text = ReplaceParameter(text, number, psprintf("(COALESCE((SELECT $%d)))", number));
   }
   return text;
+}
+
+// With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
+template <typename Print>
+char* PrintForGroup(Node* tree, List* parameters, bool qualify, Print print) {
+  const bool extended = AnyInTree(tree, 0, UsesExtension);
+  const int level = NewGUCNestLevel();
+  if (qualify || extended) {
+    set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+                      GUC_ACTION_SAVE, true, 0, false);
+  }
+  char* text = print(extended ? DecodeOperands(tree) : tree);
+  AtEOXact_GUC(true, level);
+  return HideValues(text, tree, parameters);
 }
 
 }  // namespace
@@ -98,7 +106,7 @@ void NameEntry(RangeTblEntry* entry, char* name, List* columns) {
 }
 
 char* PrintQuery(Query* query, Shipment& shipment) {
-  query = castNode(Query, shipment.Parameterize(query));
+  query = castNode(Query, Parameterize(query, shipment));
   RangeTblEntry* target =
       query->resultRelation == 0 ? nullptr : rt_fetch(query->resultRelation, query->rtable);
   bool ordinary = target == nullptr;
@@ -119,10 +127,8 @@ char* PrintQuery(Query* query, Shipment& shipment) {
     return false;
   });
   const auto print = [&] {
-    char* text = PrintForGroup(AsNode(query), ordinary, [](Node* tree) {
-      return pg_get_querydef(castNode(Query, tree), false);
-    });
-    return HideOuterValues(text, AsNode(query), shipment.parameters);
+    return PrintForGroup(AsNode(query), shipment.parameters, ordinary,
+                         [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
   };
   if (target != nullptr) {
     // The printer needs the real table here, so its name is cut out afterwards.
@@ -147,13 +153,12 @@ char* PrintQuery(Query* query, Shipment& shipment) {
 }
 
 char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
-  Node* own = Substitute(shipment.Parameterize(expression), 0, [relation](Node* node, int) {
+  Node* own = Substitute(Parameterize(expression, shipment), 0, [relation](Node* node, int) {
     return IsA(node, Var) ? AsNode(KeyColumn(relation, castNode(Var, node)->varattno, 1)) : nullptr;
   });
-  char* text = PrintForGroup(own, false, [relation](Node* tree) {
+  return PrintForGroup(own, shipment.parameters, false, [relation](Node* tree) {
     return deparse_expression(tree, deparse_context_for("t", relation), false, false);
   });
-  return HideOuterValues(text, own, shipment.parameters);
 }
 
 }  // namespace pgquorum::sharding

@@ -1,6 +1,7 @@
 #include "extension/sharding/plan/pushdown.h"
 
 #include "extension/sharding/catalog.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/inputs.h"
 #include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/paths.h"
@@ -110,7 +111,8 @@ bool PushWhole(Query* level, Query* query, const Census& census, ScanPlan plan) 
     return false;
   }
   const Split split = WholeQuery(query, {});
-  if (!Shipment().Accepts(split.fragment)) {
+  KeyUses uses(plan.route);
+  if (!Shipment{.key_uses = &uses}.Accepts(split.fragment) || uses.IsUndecided()) {
     return false;
   }
   constexpr double kRowsOfKey = 10;
@@ -283,7 +285,8 @@ Split SplitPartitioned(Query* query, const Colocation& colocation, ScanPlan& pla
 }
 
 void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) {
-  Shipment shipment = {0, plan.parameters};
+  KeyUses uses(plan.route);
+  Shipment shipment = {.parameters = plan.parameters, .key_uses = &uses};
   const Census census(split.fragment);
   Query* printed = split.fragment;
   if (OidIsValid(census.partition)) {
@@ -291,14 +294,7 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   }
   plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
-  // If a guard fails, any chunk gives the same result, but not so for a subquery outside WHERE.
-  if (const Query* part = split.fragment;
-      plan.route != NIL &&
-      !checkExprHasSubLink(AsNode(list_make5(part->targetList, part->havingQual, part->limitCount,
-                                             part->limitOffset, part->windowClause)))) {
-    plan.route = list_make1(
-        Guarded(AsNode(linitial(plan.route)), GuardsOf(Conjuncts(part->jointree->quals))));
-  }
+  plan.route = uses.GuardedRoute();
   plan.spec.may_raise =
       !AnyInTree(plan.parameters, 0, [](Node* node, int) { return IsA(node, Var); }) ||
       MayRaise(split.fragment);

@@ -1,6 +1,7 @@
 #include "extension/sharding/plan/route.h"
 
 #include "extension/sharding/catalog.h"
+#include "extension/sharding/plan/guards.h"
 
 extern "C" {
 #include "executor/executor.h"
@@ -25,6 +26,13 @@ ChunkSet ChunksOfRoute(ExprState* route, ExprContext* context, const ScanSpec& s
     }
   }
   return chunks.any() ? chunks : ChunkSet(1);
+}
+
+ChunkSet ExpectedChunks(ExprState* route, ExprContext* context, const ScanSpec& spec) {
+  ChunkSet chunks;
+  const auto find = [&] { chunks = ChunksOfRoute(route, context, spec); };
+  spec.route_is_tentative ? EvaluateAhead(find) : find();
+  return chunks;
 }
 
 void RequireSameRoute(const ChunkSet& at_start, const ChunkSet& now) {

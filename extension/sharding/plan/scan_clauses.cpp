@@ -44,8 +44,7 @@ const char* OrderAndLimit(PlannerInfo* root, Oid relation, Shipment& shipment) {
     key = ForMember(root, shipment.relation, key);
     const TypeCacheEntry* type =
         lookup_type_cache(exprType(key), TYPECACHE_LT_OPR | TYPECACHE_GT_OPR);
-    if (!shipment.Accepts(key) || !shipment.AcceptsOutput(key) ||
-        clause->sortop >= FirstGenbkiObjectId ||
+    if (!shipment.AcceptsOutput(key, /*sorted=*/true) || clause->sortop >= FirstGenbkiObjectId ||
         (clause->sortop != type->lt_opr && clause->sortop != type->gt_opr)) {
       return nullptr;
     }

@@ -18,7 +18,6 @@
 extern "C" {
 #include "commands/explain.h"
 #include "optimizer/clauses.h"
-#include "optimizer/optimizer.h"
 #include "storage/sinval.h"
 #include "tcop/pquery.h"
 #include "utils/datum.h"
@@ -37,10 +36,10 @@ class DistributedScan {
   void Begin(EState* executor, int flags) {
     PlanState* self = &state_.ss.ps;
     fragment_sql_ = plan_.sql;
-    ChoosePartitions();
     codec_ = RowCodec(slot()->tts_tupleDescriptor, plan_.columns);
     parameters_ = ExecInitExprList(plan_.parameters, self);
     route_ = plan_.route == NIL ? nullptr : ExecInitExpr(AsExpr(linitial(plan_.route)), self);
+    ChoosePartitions();
     for (SubPlan* input : Each<SubPlan>(plan_.inputs)) {
       ExecInitExpr(AsExpr(input), self);
       inputs_ = lappend(inputs_, llast_node(SubPlanState, self->subPlan)->planstate);
@@ -59,8 +58,9 @@ class DistributedScan {
       placement_ = plan_.spec.chunks == 0
                        ? Placement::OfReference(plan_.spec.first_copy ? ActiveGroups().front()
                                                                       : snapshot_->AnyGroup())
-                   : route_ == nullptr || late_route_ ? Placement::OfAllChunks(plan_.spec.chunks)
-                                                      : Placement::OfChunks(RoutedChunks());
+                   : route_ == nullptr || late_route_
+                       ? Placement::OfAllChunks(plan_.spec.chunks)
+                       : Placement::OfChunks(ExpectedChunks(route_, context(), plan_.spec));
       snapshot_->Need(placement_.groups);
     }
   }
@@ -203,7 +203,7 @@ class DistributedScan {
   }
 
   Placement CurrentPlacement() {
-    if (!late_route_ && contain_mutable_functions(AsNode(plan_.route))) {
+    if (!late_route_ && (plan_.spec.route_is_mutable || placement_.groups.empty())) {
       RequireSameRoute(placement_.chunks, RoutedChunks());
     }
     return late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_;

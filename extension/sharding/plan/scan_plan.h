@@ -18,6 +18,8 @@ struct ScanSpec {
   int joins = 0;           // JoinKind bits
   Oid split = InvalidOid;  // the ordinary table whose blocks $1 and $2 select
   bool route_is_array = false;
+  bool route_is_mutable = false;
+  bool route_is_tentative = false;  // its error counts only if the scan runs
   bool writes = false;
   bool keeps_rows = false;        // the first column is the tid, and all others follow
   bool first_copy = false;        // of a reference table, where its writers meet

@@ -3,16 +3,15 @@
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
 #include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/parameters.h"
 #include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/text_search.h"
-#include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/using_joins.h"
 
 extern "C" {
 #include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
-#include "rewrite/rewriteManip.h"
 #include "utils/fmgroids.h"
 }
 
@@ -177,137 +176,6 @@ bool IsLeaf(Node* node) {
   return IsA(node, Const) || IsA(node, Param) || IsA(node, Var) || IsA(node, SQLValueFunction);
 }
 
-// A branch that is not taken must not raise, so there a call stays where it is. Built-in ones
-// without arguments, such as now(), are harmless.
-bool IsWorthHoisting(Node* node, bool conditional) {
-  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL &&
-                       castNode(FuncExpr, node)->funcid < FirstGenbkiObjectId)) {
-    return !IsSharedConfiguration(node);
-  }
-  return !conditional &&
-         (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
-          (IsTextSearch(node) && !IsSharedConfiguration(AsNode(linitial(OperandsOf(node))))) ||
-          (IsKnownExpression(node) && CallsForeignFunction(node)));
-}
-
-// A printed query leaves implicit casts out, and special syntax needs constants.
-bool SpellOut(Node* node, int /*depth*/) {
-  if (IsA(strip_implicit_coercions(node), CaseTestExpr)) {
-    return false;
-  }
-  if (IsA(node, FuncExpr)) {
-    castNode(FuncExpr, node)->funcformat = COERCE_EXPLICIT_CALL;
-  } else if (IsA(node, CoerceViaIO)) {
-    castNode(CoerceViaIO, node)->coerceformat = COERCE_EXPLICIT_CAST;
-  } else if (IsA(node, RelabelType)) {
-    castNode(RelabelType, node)->relabelformat = COERCE_EXPLICIT_CAST;
-  }
-  return false;
-}
-
-Node* ParameterFor(Shipment& shipment, Node* value, int depth) {
-  value = Copy(value);
-  IncrementVarSublevelsUp(value, -depth, 1);
-  int index = 0;
-  while (index < list_length(shipment.parameters) &&
-         !equal(list_nth(shipment.parameters, index), value)) {
-    ++index;
-  }
-  shipment.parameters = index < list_length(shipment.parameters)
-                            ? shipment.parameters
-                            : lappend(shipment.parameters, value);
-  Param* parameter = makeNode(Param);
-  parameter->paramkind = PARAM_EXTERN;
-  parameter->paramid = index + 1;
-  parameter->paramtype = exprType(value);
-  parameter->paramtypmod = -1;
-  parameter->paramcollid = exprCollation(value);
-  if (parameter->paramcollid == get_typcollation(getBaseType(parameter->paramtype))) {
-    return AsNode(parameter);
-  }
-  // Nothing can give a parameter an implicit collation, and Ships() refuses a constant.
-  return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
-}
-
-// Those that the coordinator can evaluate in any order.
-List* SafeValues(const Shipment& shipment, const List* operands, int depth) {
-  List* values = NIL;
-  for (Node* operand : Each(operands)) {
-    if (shipment.IsValue(operand, depth) && !MayRaise(operand)) {
-      values = lappend(values, operand);
-    }
-  }
-  return values;
-}
-
-// Each is true unless its operand decides the AND or OR.
-List* GuardsFor(const List* operands, BoolExprType kind) {
-  List* guards = NIL;
-  for (Expr* operand : Each<Expr>(operands)) {
-    BooleanTest* guard = makeNode(BooleanTest);
-    guard->arg = operand;
-    guard->booltesttype = kind == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE;
-    guards = lappend(guards, guard);
-  }
-  return guards;
-}
-
-// Any other node could turn the null of a guarded value into something that fails.
-bool PassesNullOn(Node* node) {
-  if (IsA(node, OpExpr) || IsA(node, FuncExpr) || IsA(node, ScalarArrayOpExpr)) {
-    return !check_functions_in_node(
-        node, [](Oid function, void*) { return !func_strict(function); }, nullptr);
-  }
-  return IsA(node, Query) || IsA(node, List) || IsA(node, TargetEntry) || IsA(node, BoolExpr) ||
-         IsA(node, RelabelType) || IsA(node, CoerceViaIO);
-}
-
-struct HoistContext {
-  bool conditional = false;  // in a branch of CASE or COALESCE
-  bool filters = false;      // elsewhere, a guard would make an expression differ from its GROUP BY
-  List* guards = NIL;
-};
-
-Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context);
-
-// The guards come first, so that the group does not compute with the nulls behind them.
-Node* HoistOperands(Shipment& shipment, const BoolExpr* junction, int depth, HoistContext context) {
-  const List* values = SafeValues(shipment, junction->args, depth);
-  context.guards = list_concat_copy(context.guards, GuardsFor(values, junction->boolop));
-  List* ordered = list_concat_copy(values, list_difference_ptr(junction->args, values));
-  Node* operands = Hoist(shipment, AsNode(ordered), depth, context);
-  return AsNode(makeBoolExpr(junction->boolop, castNode(List, operands), -1));
-}
-
-Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
-  return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
-    if (node != tree && (IsA(node, Query) || IsA(node, FromExpr))) {
-      return Hoist(shipment, node, depth, {context.conditional, IsA(node, FromExpr)});
-    }
-    if (context.filters && (is_andclause(node) || is_orclause(node))) {
-      return HoistOperands(shipment, castNode(BoolExpr, node), depth, context);
-    }
-    const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
-    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
-      return ParameterFor(shipment, Guarded(node, context.guards), depth);
-    }
-    if (context.guards != NIL && !PassesNullOn(node)) {
-      return Hoist(shipment, node, depth, {context.conditional, context.filters});
-    }
-    if (!branches) {
-      return nullptr;
-    }
-    // Every row meets the first condition.
-    const void* first = IsA(node, CaseExpr)
-                            ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
-                            : nullptr;
-    return Substitute(node, depth, [&](Node* part, int) {
-      const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
-      return frame ? nullptr : Hoist(shipment, part, depth, {part != first, context.filters});
-    });
-  });
-}
-
 // Of a parameterized output: whether it could fail for an outer row that has no inner one.
 bool MayRaiseEarly(Node* output, const List* parameters) {
   return AnyInTree(output, 0, [parameters](Node* node, int) {
@@ -345,6 +213,15 @@ bool MayReadSettings(Node* node) {
              : IsA(node, FuncExpr) && castNode(FuncExpr, node)->funcid == F_QUOTE_IDENT;
 }
 
+// Of a tree that was parameterized into `shipment`.
+bool RunsAtServer(Node* tree, const Shipment& shipment) {
+  return Ships(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
+           return HidesCollation(part) ||
+                  (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
+                  (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment.parameters));
+         });
+}
+
 // The commonest condition, which needs no parameterized copy to be judged.
 bool IsSimpleComparison(Node* node) {
   if (!IsA(node, OpExpr) || castNode(OpExpr, node)->opresulttype != BOOLOID) {
@@ -360,6 +237,19 @@ bool IsSimpleComparison(Node* node) {
 }
 
 }  // namespace
+
+// A branch that is not taken must not raise, so there a call stays where it is. Built-in ones
+// without arguments, such as now(), are harmless.
+bool IsWorthHoisting(Node* node, bool conditional) {
+  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL &&
+                       castNode(FuncExpr, node)->funcid < FirstGenbkiObjectId)) {
+    return !IsSharedConfiguration(node);
+  }
+  return !conditional &&
+         (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
+          (IsTextSearch(node) && !IsSharedConfiguration(AsNode(linitial(OperandsOf(node))))) ||
+          (IsKnownExpression(node) && CallsForeignFunction(node)));
+}
 
 bool Shipment::IsValue(void* expression, int depth) const {
   return !AnyInTree(expression, depth,
@@ -377,57 +267,16 @@ bool Shipment::IsValue(void* expression, int depth) const {
          !expression_returns_set(AsNode(expression));
 }
 
-Node* Shipment::Parameterize(void* node) {
-  HoistContext context = {.filters = !IsA(node, Query)};
-  if (const auto* query = static_cast<Query*>(node);
-      IsA(node, Query) && query->commandType == CMD_UPDATE) {
-    context.guards = GuardsOf(Conjuncts(query->jointree->quals));
-  }
-  Node* copy = Hoist(*this, AsNode(node), IsA(node, Query) ? -1 : 0, context);
-  AnyInTree(copy, 0, SpellOut);
-  return copy;
-}
-
 bool Shipment::Accepts(void* node) const {
-  if (IsSimpleComparison(AsNode(node))) {
-    return true;
-  }
-  Shipment trial = {relation};
-  Node* copy = trial.Parameterize(node);
-  return Ships(copy) && !AnyInTree(copy, 0, [&](Node* part, int depth) {
-           return HidesCollation(part) ||
-                  (has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
-                  (IsA(part, TargetEntry) && MayRaiseEarly(part, trial.parameters));
-         });
+  Shipment trial = {relation, NIL, has_settings, key_uses};
+  return IsSimpleComparison(AsNode(node)) || RunsAtServer(Parameterize(node, trial), trial);
 }
 
-bool Shipment::AcceptsOutput(void* expression) const {
-  Shipment trial = {relation};
-  Node* copy = trial.Parameterize(expression);
-  return (IsStoredLeaf(copy) || Accepts(expression)) && !MayRaiseEarly(copy, trial.parameters);
-}
-
-Expr* NullUnless(Expr* condition, Expr* value) {
-  CaseWhen* branch = makeNode(CaseWhen);
-  branch->expr = condition;
-  branch->result = value;
-  CaseExpr* choice = makeNode(CaseExpr);
-  choice->casetype = exprType(AsNode(value));
-  choice->casecollid = exprCollation(AsNode(value));
-  choice->args = list_make1(branch);
-  choice->defresult =
-      AsExpr(makeNullConst(choice->casetype, exprTypmod(AsNode(value)), choice->casecollid));
-  return AsExpr(choice);
-}
-
-List* GuardsOf(const List* conditions) {
-  return GuardsFor(SafeValues({}, conditions, 0), AND_EXPR);
-}
-
-Node* Guarded(Node* value, List* guards) {
-  return guards == NIL || !MayRaise(value)
-             ? value
-             : AsNode(NullUnless(make_ands_explicit(guards), AsExpr(value)));
+bool Shipment::AcceptsOutput(void* expression, bool sorted) const {
+  Shipment trial = {relation, NIL, has_settings};
+  Node* copy = Parameterize(expression, trial);
+  return ((!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial)) &&
+         !MayRaiseEarly(copy, trial.parameters);
 }
 
 }  // namespace pgquorum::sharding

@@ -1,6 +1,6 @@
 #include "extension/sharding/plan/subquery_placement.h"
 
-#include "extension/sharding/plan/shipping.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/subquery_node.h"
 
 extern "C" {

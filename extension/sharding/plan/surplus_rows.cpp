@@ -1,5 +1,6 @@
 #include "extension/sharding/plan/surplus_rows.h"
 
+#include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/scan_node.h"
 #include "extension/sharding/plan/scan_plan.h"
@@ -16,11 +17,6 @@ extern "C" {
 
 namespace pgquorum::sharding {
 namespace {
-
-// A generic plan evaluates such a call only when a row reaches it.
-bool HasParameter(void* call) {
-  return AnyInTree(call, 0, [](Node* node, int) { return IsA(node, Param); });
-}
 
 bool IsComparison(std::string_view name) {
   return name.find_first_not_of("<=>") == name.npos;
@@ -55,7 +51,7 @@ bool CanOnlyOverflow(Node* call) {
   } else {
     return false;
   }
-  for (Node* operand : Each(IsA(call, OpExpr) ? operation->args : function->args)) {
+  for (Node* operand : Each(OperandsOf(call))) {
     const TYPCATEGORY category = TypeCategory(exprType(operand));
     if (DependsOnRow(operand) && category != TYPCATEGORY_DATETIME &&
         category != TYPCATEGORY_TIMESPAN && !(takes_numbers && category == TYPCATEGORY_NUMERIC)) {
@@ -86,7 +82,12 @@ bool DependsOnRow(void* expression) {
   });
 }
 
-// A leakproof function fails for no value.
+bool HasParameter(void* expression) {
+  return AnyInTree(expression, 0, [](Node* node, int) { return IsA(node, Param); });
+}
+
+// A leakproof function fails for no value. A generic plan evaluates a call with a parameter only
+// when a row reaches it.
 bool NodeMayRaise(Node* node, int /*depth*/) {
   switch (nodeTag(node)) {
     case T_Query:

@@ -12,9 +12,10 @@ namespace pgquorum::sharding {
 
 // Whether its value can change within one run of the statement.
 bool DependsOnRow(void* expression);
+bool HasParameter(void* expression);
 // Of a query or expression: whether it may fail for some rows, or is volatile.
 bool MayRaise(void* tree);
-// The same, but for results that are out of their type's range.
+// The same, except for results that are out of their type's range.
 bool MayRejectInput(void* tree);
 // Of one node, apart from its arguments.
 bool NodeMayRaise(Node* node, int depth);

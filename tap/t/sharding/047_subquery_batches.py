@@ -192,58 +192,6 @@ def an_outer_value_fails_only_if_a_row_reaches_it(test, cluster):
         assert "(SELECT $" not in str(twins.spread(f"EXPLAIN VERBOSE {query}"))
 
 
-def a_test_of_a_value_guards_its_conversion(test, cluster):
-    twins = tickets(cluster, "searcher")
-    for condition, value in (("tenant = 1 AND ($1 = '' OR opened < $1::timestamptz)", "2030-01-05"),
-                             ("opened < $1::timestamptz AND $1 <> ''", "2030-01-05"),
-                             ("NOT ($1 <> '' AND (id = 200 OR opened < $1::timestamptz))", "2030-01-05"),
-                             ("id > 1 AND ascii($1) > 0 AND ($1::int = 0 OR title = concat('topic', $1))", "3"),
-                             ("length($1) = 0 OR opened < $1::timestamptz", "2030-01-05"),
-                             ("$1 <> '' AND tenant = $1::int AND EXISTS (SELECT FROM notes WHERE tenant = tickets.tenant)", "3"),
-                             ("$1 <> '' AND tenant = $1::int", "3")):
-        query = f"SELECT count(*) FROM tickets WHERE {condition}"
-        twins.script(f"DEALLOCATE ALL; PREPARE q (text) AS {query}")
-        for argument in ("''", f"'{value}'", "NULL"):
-            assert rows_sent(twins, f"EXECUTE q ({argument})") <= 2
-        twins.script(f"SELECT ({query.replace('$1', 'v')}) FROM unnest(ARRAY['', '{value}', NULL]) v")
-    twins.script("""
-        EXECUTE q ('x') -- 22P02
-        PREPARE change (text) AS UPDATE tickets SET opened = $1::timestamptz WHERE $1 <> '' RETURNING *
-        EXECUTE change ('')
-        EXECUTE change ('2030-01-05')
-        SET plan_cache_mode = force_generic_plan; PREPARE scan (text) AS SELECT * FROM tickets WHERE $1 <> '' AND tenant = $1::int
-        EXECUTE scan ('')
-        EXECUTE scan ('3')
-        PREPARE nested (text) AS SELECT * FROM notes LEFT JOIN
-            (SELECT id, title FROM tickets WHERE $1 <> '' AND tenant = $1::int) t USING (id) FOR SHARE OF notes
-        EXECUTE nested ('3')
-        PREPARE lax (text) AS UPDATE tickets SET title = 100 / greatest(length(concat($1, 1)), 0) WHERE $1 <> ''
-        EXECUTE lax ('')""")
-    twins.same("EXECUTE nested ('')")  # PostgreSQL 18 fails too
-
-
-def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
-    tickets(cluster, "setter").script("""
-        BEGIN; SET enable_seqscan = off; SET enable_bitmapscan = off; SET app.t = 1
-        DECLARE c CURSOR FOR SELECT tenant, current_setting('app.t') FROM tickets WHERE tenant = current_setting('app.t')::int
-        FETCH 2 FROM c
-        SET app.t = 2
-        FETCH ALL FROM c
-        COMMIT""")
-
-
-def a_changed_key_is_not_sought_in_the_former_chunk(test, cluster):
-    twins = tickets(cluster, "switcher")
-    for columns in ("id", "count(*)"):
-        query = f"SELECT {columns} FROM tickets WHERE tenant = current_setting('app.t')::int AND id = 1"
-        outcomes = set()
-        for tenant in range(1, 7):
-            twins.script(f"BEGIN; SET app.t = 1; DECLARE c CURSOR FOR {query}; SET app.t = {tenant}")
-            outcomes.add(str(twins.spread.outcome("FETCH ALL FROM c")))
-            twins.script("ROLLBACK")
-        assert outcomes == {"[(1,)]", "0A000"}, outcomes
-
-
 def a_changed_row_gets_its_own_answer(test, cluster):
     for name, keys in (("waiter", {}), ("spreader", {"picks": "i"})):
         twins = tickets(cluster, name, PICKS, **keys)
@@ -265,6 +213,4 @@ def a_changed_row_gets_its_own_answer(test, cluster):
 main(subqueries_run_in_batches, the_inner_side_may_be_a_join, only_what_postgresql_evaluates_can_fail,
      aggregates_with_filters_and_windows_run_them_in_batches, a_limit_bounds_the_sort_below,
      current_of_finds_the_row_that_a_portal_has_returned, an_outer_value_fails_only_if_a_row_reaches_it,
-     a_test_of_a_value_guards_its_conversion, a_cursor_reads_a_setting_as_an_index_scan_does,
-     a_changed_key_is_not_sought_in_the_former_chunk,
      cursors_and_merge_joins_keep_their_position, a_changed_row_gets_its_own_answer, shared=logging_groups)

@@ -1,0 +1,57 @@
+// The coordinator computes a scan's values before any row is read. It must not fail for one that
+// PostgreSQL would skip, such as the cast in `$1 = '' OR day > $1::date`.
+#pragma once
+
+#include "extension/sharding/nodes.h"
+#include "pgcommon/boundary.h"
+#include "pgcommon/subtransaction.h"
+
+namespace pgquorum::sharding {
+
+// Of an expression without the table's columns.
+bool CanFail(void* value);
+Expr* NullUnless(Expr* condition, Expr* value);
+
+// `guards` are tests without columns, in the order of evaluation. If one is false, the value has no
+// effect on the result.
+Node* Guarded(Node* value, const List* guards);
+bool MayBeGuarded(Node* value);
+
+// Where a fragment uses its key, if that can fail. If no use has an effect, any chunk gives the
+// same result.
+class KeyUses {
+ public:
+  explicit KeyUses(List* route)
+      : route_(route), key_(CanFail(route) ? AsNode(linitial(route)) : nullptr) {}
+
+  Node* key() const { return key_; }
+  void Add(const List* guards, bool conditional);
+  // Whether only the group could tell if the key is needed.
+  bool IsUndecided() const { return conditional_ && !certain_; }
+  List* GuardedRoute() const;
+
+ private:
+  List* route_;
+  Node* key_;
+  List* conditions_ = NIL;
+  bool certain_ = false;
+  bool conditional_ = false;
+};
+
+// Whether the same values would give this error again.
+bool IsErrorOfValue(std::string_view sqlstate);
+
+// For values that the query may never need. Such an error only ends `evaluate`.
+template <typename F>
+void EvaluateAhead(F evaluate) {
+  if (IsInParallelMode()) {  // which allows no subtransaction
+    return evaluate();
+  }
+  static Status status;
+  status = pg::TryInSubtransaction(evaluate);
+  if (!status.ok() && !IsErrorOfValue(status.sqlstate())) {
+    pg::Boundary([] { return status; });
+  }
+}
+
+}  // namespace pgquorum::sharding

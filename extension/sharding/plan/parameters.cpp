@@ -1,0 +1,195 @@
+#include "extension/sharding/plan/parameters.h"
+
+#include "extension/sharding/plan/guards.h"
+#include "extension/sharding/plan/merge.h"
+#include "extension/sharding/plan/surplus_rows.h"
+
+extern "C" {
+#include "rewrite/rewriteManip.h"
+}
+
+namespace pgquorum::sharding {
+namespace {
+
+// A printed query leaves implicit casts out, and special syntax needs constants.
+bool SpellOut(Node* node, int /*depth*/) {
+  if (IsA(strip_implicit_coercions(node), CaseTestExpr)) {
+    return false;
+  }
+  if (IsA(node, FuncExpr)) {
+    castNode(FuncExpr, node)->funcformat = COERCE_EXPLICIT_CALL;
+  } else if (IsA(node, CoerceViaIO)) {
+    castNode(CoerceViaIO, node)->coerceformat = COERCE_EXPLICIT_CAST;
+  } else if (IsA(node, RelabelType)) {
+    castNode(RelabelType, node)->relabelformat = COERCE_EXPLICIT_CAST;
+  }
+  return false;
+}
+
+Node* AtTopLevel(Node* value, int depth) {
+  value = Copy(value);
+  IncrementVarSublevelsUp(value, -depth, 1);
+  return value;
+}
+
+Node* ParameterFor(Shipment& shipment, Node* value) {
+  int index = 0;
+  while (index < list_length(shipment.parameters) &&
+         !equal(list_nth(shipment.parameters, index), value)) {
+    ++index;
+  }
+  shipment.parameters = index < list_length(shipment.parameters)
+                            ? shipment.parameters
+                            : lappend(shipment.parameters, value);
+  Param* parameter = makeNode(Param);
+  parameter->paramkind = PARAM_EXTERN;
+  parameter->paramid = index + 1;
+  parameter->paramtype = exprType(value);
+  parameter->paramtypmod = -1;
+  parameter->paramcollid = exprCollation(value);
+  if (parameter->paramcollid == get_typcollation(getBaseType(parameter->paramtype))) {
+    return AsNode(parameter);
+  }
+  // Nothing can give a parameter an implicit collation, and Ships() refuses a constant.
+  return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
+}
+
+// The operands without columns, in the order of evaluation: those that cannot fail come first.
+List* TestsAmong(const Shipment& shipment, const List* operands, int depth) {
+  List* safe = NIL;
+  List* fallible = NIL;
+  for (Node* operand : Each(operands)) {
+    if (shipment.IsValue(operand, depth)) {
+      List*& kind = MayRaise(operand) ? fallible : safe;
+      kind = lappend(kind, operand);
+    }
+  }
+  return list_concat(safe, fallible);
+}
+
+// An AND or OR.
+struct Junction {
+  List* operands;
+  BoolTestType undecided;   // holds for an operand after which the others still matter
+  bool is_certain = false;  // PostgreSQL too evaluates its tests before it reads a row
+};
+
+struct HoistContext {
+  bool conditional = false;  // in a branch of CASE or COALESCE
+  bool grouped = false;      // a further guard would make an expression differ from its GROUP BY
+  List* guards = NIL;
+  const HoistContext* of_rows = nullptr;  // for the arguments of aggregates
+
+  void AddGuard(Node* test, const Junction& junction, int depth) {
+    // Only the group knows whether a row reaches such a test.
+    if (!junction.is_certain && DependsOnRow(test) && MayRejectInput(test)) {
+      conditional = true;
+      return;
+    }
+    BooleanTest* guard = makeNode(BooleanTest);
+    guard->arg = AsExpr(AtTopLevel(test, depth));
+    guard->booltesttype = junction.undecided;
+    guards = lappend(list_copy(guards), guard);
+  }
+};
+
+Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context);
+
+// The tests come first, so that the group does not compute with the nulls behind them. They are
+// added to `context`.
+List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
+                    HoistContext& context) {
+  const List* tests = TestsAmong(shipment, junction.operands, depth);
+  List* hoisted = NIL;
+  for (Node* test : Each(tests)) {
+    hoisted = lappend(hoisted, Hoist(shipment, test, depth, context));
+    context.AddGuard(test, junction, depth);
+  }
+  for (Node* operand : Each(list_difference_ptr(junction.operands, tests))) {
+    hoisted = lappend(hoisted, Hoist(shipment, operand, depth, context));
+  }
+  return hoisted;
+}
+
+Node* HoistJunction(Shipment& shipment, const BoolExpr* node, bool is_certain, int depth,
+                    HoistContext context) {
+  const Junction junction = {node->args, node->boolop == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE,
+                             is_certain};
+  return AsNode(makeBoolExpr(node->boolop, HoistOperands(shipment, junction, depth, context), -1));
+}
+
+// The tests of WHERE guard all that is computed for the query's rows.
+Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext& outer) {
+  HoistContext rows = {outer.conditional, false, outer.guards};
+  List* where = HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE, depth < 0},
+                              depth + 1, rows);
+  Node* from = Hoist(shipment, AsNode(query->jointree->fromlist), depth + 1, rows);
+  const HoistContext outputs = {rows.conditional, query->groupClause != NIL, rows.guards, &rows};
+  const HoistContext always = {outer.conditional, false, outer.guards, &rows};
+  const bool has_total =
+      query->groupingSets != NIL ||
+      (query->groupClause == NIL && (query->hasAggs || query->havingQual != nullptr));
+  return Substitute(query, depth, [&](Node* part, int below) -> Node* {
+    if (part == AsNode(query)) {
+      return nullptr;
+    }
+    if (IsA(part, FromExpr)) {
+      return AsNode(makeFromExpr(castNode(List, from), AllOf(where)));
+    }
+    const bool is_output = part == AsNode(query->targetList) || part == query->havingQual ||
+                           part == AsNode(query->returningList);
+    return Hoist(shipment, part, below,
+                 IsA(part, Query) || (is_output && !has_total) ? outputs : always);
+  });
+}
+
+bool IsKey(const KeyUses* uses, Node* node, int depth) {
+  const Node* key = uses == nullptr ? nullptr : uses->key();
+  return key != nullptr && nodeTag(node) == nodeTag(key) && equal(AtTopLevel(node, depth), key);
+}
+
+Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
+  return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
+    if (IsKey(shipment.key_uses, node, depth)) {
+      shipment.key_uses->Add(context.guards, context.conditional);
+    }
+    if (IsA(node, Query)) {
+      return HoistQuery(shipment, castNode(Query, node), depth, context);
+    }
+    // Its arguments are computed whatever branch uses it, and match no GROUP BY.
+    if (IsA(node, Aggref) && context.of_rows != nullptr) {
+      return Hoist(shipment, node, depth, *context.of_rows);
+    }
+    if (!context.grouped && (is_andclause(node) || is_orclause(node))) {
+      return HoistJunction(shipment, castNode(BoolExpr, node), false, depth, context);
+    }
+    const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
+    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
+      return ParameterFor(shipment, Guarded(AtTopLevel(node, depth), context.guards));
+    }
+    if (!branches) {
+      return nullptr;
+    }
+    // Every row meets the first condition.
+    const void* first = IsA(node, CaseExpr)
+                            ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
+                            : nullptr;
+    return Substitute(node, depth, [&](Node* part, int) {
+      const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
+      HoistContext branch = context;
+      branch.conditional = part != first;
+      return frame ? nullptr : Hoist(shipment, part, depth, branch);
+    });
+  });
+}
+
+}  // namespace
+
+Node* Parameterize(void* node, Shipment& shipment) {
+  Node* copy = is_andclause(node) ? HoistJunction(shipment, castNode(BoolExpr, node), true, 0, {})
+                                  : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, {});
+  AnyInTree(copy, 0, SpellOut);
+  return copy;
+}
+
+}  // namespace pgquorum::sharding

@@ -1,0 +1,135 @@
+#!/usr/bin/python3
+"""The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
+from pgquorum_tap import main
+from pgquorum_tap.tenants import EVENTS, logging_groups, rows_sent, tickets
+
+OBJECTS = """
+CREATE FUNCTION given(text) RETURNS boolean STABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1) > 0; END';
+CREATE FUNCTION number(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+CREATE VIEW later WITH (security_barrier) AS SELECT * FROM tickets WHERE id > 1;"""
+
+
+def a_test_of_a_value_guards_its_conversion(test, cluster):
+    twins = tickets(cluster, "searcher")
+    for condition, value in (("tenant = 1 AND ($1 = '' OR opened < $1::timestamptz)", "2030-01-05"),
+                             ("opened < $1::timestamptz AND $1 <> ''", "2030-01-05"),
+                             ("NOT ($1 <> '' AND (id = 200 OR opened < $1::timestamptz))", "2030-01-05"),
+                             ("id > 1 AND ascii($1) > 0 AND ($1::int = 0 OR title = concat('topic', $1))", "3"),
+                             ("length($1) = 0 OR opened < $1::timestamptz", "2030-01-05"),
+                             ("$1 <> '' AND tenant = $1::int AND EXISTS (SELECT FROM notes WHERE tenant = tickets.tenant)", "3"),
+                             ("$1 <> '' AND tenant = $1::int", "3")):
+        query = f"SELECT count(*) FROM tickets WHERE {condition}"
+        twins.script(f"DEALLOCATE ALL; PREPARE q (text) AS {query}")
+        for argument in ("''", f"'{value}'", "NULL"):
+            assert rows_sent(twins, f"EXECUTE q ({argument})") <= 2
+        twins.script(f"SELECT ({query.replace('$1', 'v')}) FROM unnest(ARRAY['', '{value}', NULL]) v")
+    twins.script("""
+        EXECUTE q ('x') -- 22P02
+        PREPARE change (text) AS UPDATE tickets SET opened = $1::timestamptz WHERE $1 <> '' RETURNING *
+        EXECUTE change ('')
+        EXECUTE change ('2030-01-05')
+        SET plan_cache_mode = force_generic_plan; PREPARE scan (text) AS SELECT * FROM tickets WHERE $1 <> '' AND tenant = $1::int
+        EXECUTE scan ('')
+        EXECUTE scan ('3')
+        PREPARE nested (text) AS SELECT * FROM notes LEFT JOIN
+            (SELECT id, title FROM tickets WHERE $1 <> '' AND tenant = $1::int) t USING (id) FOR SHARE OF notes
+        EXECUTE nested ('3')
+        PREPARE lax (text) AS UPDATE tickets SET title = 100 / greatest(length(concat($1, 1)), 0) WHERE $1 <> ''
+        EXECUTE lax ('')""")
+    twins.same("EXECUTE nested ('')")  # PostgreSQL 18 fails too
+
+
+def a_cursor_reads_a_setting_as_an_index_scan_does(test, cluster):
+    tickets(cluster, "setter").script("""
+        BEGIN; SET enable_seqscan = off; SET enable_bitmapscan = off; SET app.t = 1
+        DECLARE c CURSOR FOR SELECT tenant, current_setting('app.t') FROM tickets WHERE tenant = current_setting('app.t')::int
+        FETCH 2 FROM c
+        SET app.t = 2
+        FETCH ALL FROM c
+        COMMIT""")
+
+
+def a_changed_key_is_not_sought_in_the_former_chunk(test, cluster):
+    twins = tickets(cluster, "switcher")
+    for columns in ("id", "count(*)"):
+        query = f"SELECT {columns} FROM tickets WHERE tenant = current_setting('app.t')::int AND id = 1"
+        outcomes = set()
+        for tenant in range(1, 7):
+            twins.script(f"BEGIN; SET app.t = 1; DECLARE c CURSOR FOR {query}; SET app.t = {tenant}")
+            outcomes.add(str(twins.spread.outcome("FETCH ALL FROM c")))
+            twins.script("ROLLBACK")
+        assert outcomes == {"[(1,)]", "0A000"}, outcomes
+
+
+def any_test_guards_all_that_it_skips(test, cluster):
+    twins = tickets(cluster, "skipper", OBJECTS + EVENTS, events="tenant")
+    twins.script("""
+        PREPARE q (int) AS SELECT count(*) FROM tickets WHERE id > 0 OR 10 / $1 > 1; EXECUTE q (0) -- 22012
+        SET plan_cache_mode = force_generic_plan""")
+    for shape in ("SELECT id FROM later WHERE {} AND tenant = $1::int AND id < 4",
+                  "SELECT count(*) FROM tickets WHERE {} AND tenant = ANY (ARRAY[number($1), 2])",
+                  "SELECT count(*) FROM (SELECT * FROM tickets WHERE {} AND tenant = $1::int) t",
+                  "SELECT count(*) FROM notes FULL JOIN (SELECT id FROM tickets WHERE {} AND tenant = $1::int) t USING (id)",
+                  "SELECT CASE WHEN {} THEN (SELECT count(*) FROM tickets WHERE tenant = $1::int) END",
+                  "SELECT {} AND EXISTS (SELECT FROM tickets WHERE tenant = $1::int)",
+                  "SELECT count(*) FROM notes WHERE tenant = 1 AND (NOT {} OR id > number($1))",
+                  "SELECT count(*) FILTER (WHERE {} AND id > number($1)) FROM notes",
+                  "SELECT sum(id + 100 / greatest(number($1), 0)), number(0 || $1) FROM notes WHERE {}",
+                  "SELECT id % number($1), count(*) FROM notes WHERE {} GROUP BY 1 HAVING id % number($1) < 2",
+                  "SELECT count(*) FROM notes n WHERE {} AND EXISTS"
+                  " (SELECT FROM tickets t WHERE t.tenant = n.tenant AND $1::text > '' AND t.id = n.id * number($1))",
+                  "SELECT count(*) FROM events WHERE n > number($1) AND {}",
+                  "UPDATE tickets SET votes = number($1) WHERE {} AND tenant = number($1) AND id < 4 RETURNING *"):
+        for guard in ("$1 <> ''", "trim($1) <> ''", "given($1)"):
+            query = shape.format(guard)
+            twins.script(f"DEALLOCATE ALL; PREPARE q (text) AS {query}")
+            for argument in ("('3')", "('')", "(NULL)", "('x') -- 22P02"):
+                twins.script(f"EXECUTE /* {query} */ q {argument}")
+            if query.startswith("SELECT"):
+                twins.script(f"SELECT * FROM unnest(ARRAY['3', '', NULL]) v, LATERAL ({query.replace('$1', 'v')} OFFSET 0) s")
+    twins.script("""
+        SELECT count(*) FROM tickets WHERE 'all' = 'all' OR opened > to_timestamp('all', 'YYYY')
+        PREPARE kind (text, text) AS SELECT count(*) FROM tickets WHERE $1 = 'id' AND id = number($2)
+        EXECUTE kind (NULL, 'x')
+        SELECT (SELECT count(*) FROM notes WHERE id < 0 AND (10 / v::int > 1 OR id = number(v))) FROM unnest('{0}'::text[]) v""")
+
+
+def a_key_counts_if_any_use_of_it_does(test, cluster):
+    twins = tickets(cluster, "counter", OBJECTS)
+    twins.script("""
+        PREPARE q (text, boolean, boolean) AS
+          SELECT count(*), (SELECT count(*) FROM notes WHERE $3 AND tenant = number($1))
+          FROM tickets WHERE $2 AND tenant = number($1)
+        EXECUTE q ('x', false, false)""")
+    for tenant in range(1, 7):
+        for tests in ("true, false", "false, true"):
+            assert rows_sent(twins, f"EXECUTE q ('{tenant}', {tests})") == 1
+
+
+def a_skipped_key_leaves_the_transaction_as_it_was(test, cluster):
+    twins = tickets(cluster, "keeper", OBJECTS)
+    twins.script("""
+        SET plan_cache_mode = force_generic_plan
+        PREPARE q (text) AS UPDATE tickets SET votes = votes + 1
+          WHERE id < 3 AND ($1 = '' OR EXISTS (SELECT FROM notes WHERE tenant = $1::int)) RETURNING *""")
+    for level in ("READ COMMITTED", "REPEATABLE READ"):
+        twins.script(f"""
+        BEGIN ISOLATION LEVEL {level}; EXECUTE q ('')
+        DECLARE c CURSOR FOR SELECT sum(votes) FROM tickets; EXECUTE q ('')
+        EXECUTE q ('3')
+        FETCH c
+        COMMIT; SELECT sum(votes) FROM tickets""")
+
+
+def a_cancellation_of_a_key_is_not_put_off(test, cluster):
+    twins = tickets(cluster, "quitter", """
+        CREATE FUNCTION canceled(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';""")
+    twins.script("""
+        SET plan_cache_mode = force_generic_plan
+        PREPARE q (text) AS SELECT id FROM tickets WHERE $1 <> '' AND tenant = canceled($1)""")
+    assert twins.spread.outcome("EXECUTE q ('')") == "57014"
+
+
+main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips, a_key_counts_if_any_use_of_it_does,
+     a_skipped_key_leaves_the_transaction_as_it_was, a_cancellation_of_a_key_is_not_put_off,
+     a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
