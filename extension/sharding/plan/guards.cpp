@@ -1,22 +1,38 @@
 #include "extension/sharding/plan/guards.h"
 
 #include "extension/sharding/plan/surplus_rows.h"
+#include "extension/sharding/session/function_reach.h"
 
 extern "C" {
+#include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
 }
+
+#include <algorithm>
+#include <array>
 
 namespace pgquorum::sharding {
 namespace {
 
-// PostgreSQL's planner evaluates a value in spite of the guards that are left out here. They would
-// make it vary by row, or repeat the calls of a policy's functions.
+bool MayReadGroups(Node* node, int /*depth*/) {
+  return check_functions_in_node(
+      node,
+      [](Oid function, void*) {
+        return function >= FirstNormalObjectId && func_volatile(function) == PROVOLATILE_STABLE &&
+               ReachOfFunction(function) == FunctionReach::kDistributedTables;
+      },
+      nullptr);
+}
+
+// A custom plan on one server evaluates the value in spite of the guards that are left out here.
+// They would make it vary by row, or repeat the calls of a policy's functions, or requests to the
+// groups.
 bool IsWorthTesting(Node* guard, Node* value) {
-  if (DependsOnRow(value)) {
-    return true;
+  if (DependsOnRow(value) || DependsOnRow(guard)) {
+    return DependsOnRow(value);
   }
-  return !DependsOnRow(guard) &&
-         (HasParameter(value) || !MayRaise(guard) || !contain_mutable_functions(guard));
+  return HasParameter(value) ? !AnyInTree(guard, 0, MayReadGroups)
+                             : !MayRaise(guard) || !contain_mutable_functions(guard);
 }
 
 List* GuardsFor(Node* value, const List* guards) {
@@ -29,8 +45,15 @@ List* GuardsFor(Node* value, const List* guards) {
 
 }  // namespace
 
+bool IsLeaf(Node* node) {
+  return IsA(node, Const) || IsA(node, Param) || IsA(node, Var) || IsA(node, SQLValueFunction) ||
+         (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL &&
+          castNode(FuncExpr, node)->funcid < FirstGenbkiObjectId);
+}
+
 bool CanFail(void* value) {
-  return MayRaise(value) || contain_mutable_functions(AsNode(value));
+  return value != nullptr && !IsLeaf(AsNode(value)) &&
+         (MayRaise(value) || contain_mutable_functions(AsNode(value)));
 }
 
 Expr* NullUnless(Expr* condition, Expr* value) {
@@ -51,12 +74,8 @@ Node* Guarded(Node* value, const List* guards) {
   return tested == NIL ? value : AsNode(NullUnless(make_ands_explicit(tested), AsExpr(value)));
 }
 
-bool MayBeGuarded(Node* value) {
-  if (!IsA(value, CaseExpr)) {
-    return false;
-  }
-  Expr* otherwise = castNode(CaseExpr, value)->defresult;
-  return IsA(otherwise, Const) && castNode(Const, otherwise)->constisnull;
+Node* WithoutGuards(Node* guarded) {
+  return AsNode(linitial_node(CaseWhen, castNode(CaseExpr, guarded)->args)->result);
 }
 
 void KeyUses::Add(const List* guards, bool conditional) {
@@ -72,10 +91,11 @@ List* KeyUses::GuardedRoute() const {
              : list_make1(NullUnless(make_orclause(conditions_), AsExpr(key_)));
 }
 
-// Bad data, a domain's constraint, an unknown name, or RAISE.
+// A function may raise any code. Holding one back is safe: the scan computes the value again.
 bool IsErrorOfValue(std::string_view sqlstate) {
-  const std::string_view kind = sqlstate.substr(0, 2);
-  return kind == "22" || kind == "23" || kind == "42" || kind == "P0";
+  static constexpr auto kOfServer =
+      std::to_array<std::string_view>({"08", "0A", "25", "40", "53", "54", "55", "57", "58", "XX"});
+  return std::ranges::find(kOfServer, sqlstate.substr(0, 2)) == kOfServer.end();
 }
 
 }  // namespace pgquorum::sharding

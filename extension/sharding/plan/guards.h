@@ -3,19 +3,22 @@
 #pragma once
 
 #include "extension/sharding/nodes.h"
+#include "extension/sharding/table/rows.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/subtransaction.h"
 
 namespace pgquorum::sharding {
 
-// Of an expression without the table's columns.
+// A constant, variable or built-in call without arguments, such as now(). None can fail.
+bool IsLeaf(Node* node);
+// Unlike MayRaise(), also if it would fail for every row alike, as to_date('x', 'YYYY') does.
 bool CanFail(void* value);
 Expr* NullUnless(Expr* condition, Expr* value);
 
 // `guards` are tests without columns, in the order of evaluation. If one is false, the value has no
 // effect on the result.
 Node* Guarded(Node* value, const List* guards);
-bool MayBeGuarded(Node* value);
+Node* WithoutGuards(Node* guarded);
 
 // Where a fragment uses its key, if that can fail. If no use has an effect, any chunk gives the
 // same result.
@@ -38,7 +41,7 @@ class KeyUses {
   bool conditional_ = false;
 };
 
-// Whether the same values would give this error again.
+// Whether it says nothing about the server or the transaction.
 bool IsErrorOfValue(std::string_view sqlstate);
 
 // For values that the query may never need. Such an error only ends `evaluate`.
@@ -47,6 +50,7 @@ void EvaluateAhead(F evaluate) {
   if (IsInParallelMode()) {  // which allows no subtransaction
     return evaluate();
   }
+  FlushInserts();  // or the error of a queued write could be taken for one of the value
   static Status status;
   status = pg::TryInSubtransaction(evaluate);
   if (!status.ok() && !IsErrorOfValue(status.sqlstate())) {

@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/surplus_rows.h"
 
 extern "C" {
+#include "optimizer/optimizer.h"
 #include "rewrite/rewriteManip.h"
 }
 
@@ -32,7 +33,8 @@ Node* AtTopLevel(Node* value, int depth) {
   return value;
 }
 
-Node* ParameterFor(Shipment& shipment, Node* value) {
+Node* ParameterFor(Shipment& shipment, Node* bare, const List* guards) {
+  Node* value = Guarded(bare, guards);
   int index = 0;
   while (index < list_length(shipment.parameters) &&
          !equal(list_nth(shipment.parameters, index), value)) {
@@ -44,6 +46,7 @@ Node* ParameterFor(Shipment& shipment, Node* value) {
   Param* parameter = makeNode(Param);
   parameter->paramkind = PARAM_EXTERN;
   parameter->paramid = index + 1;
+  shipment.guarded = value == bare ? shipment.guarded : bms_add_member(shipment.guarded, index + 1);
   parameter->paramtype = exprType(value);
   parameter->paramtypmod = -1;
   parameter->paramcollid = exprCollation(value);
@@ -76,14 +79,18 @@ struct Junction {
 
 struct HoistContext {
   bool conditional = false;  // in a branch of CASE or COALESCE
-  bool grouped = false;      // a further guard would make an expression differ from its GROUP BY
+  bool untested = false;     // behind a test of an outer row that only the group may evaluate
   List* guards = NIL;
-  const HoistContext* of_rows = nullptr;  // for the arguments of aggregates
+  const HoistContext* of_rows = nullptr;  // for aggregates and `groups`
+  const List* groups = NIL;
+
+  HoistContext WithRows(const HoistContext* rows, const List* grouped_by) const {
+    return {conditional, untested, guards, rows, grouped_by};
+  }
 
   void AddGuard(Node* test, const Junction& junction, int depth) {
-    // Only the group knows whether a row reaches such a test.
-    if (!junction.is_certain && DependsOnRow(test) && MayRejectInput(test)) {
-      conditional = true;
+    if (conditional || (!junction.is_certain && MayRejectRow(test))) {
+      untested = true;
       return;
     }
     BooleanTest* guard = makeNode(BooleanTest);
@@ -111,21 +118,32 @@ List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
   return hoisted;
 }
 
+List* FlatOperands(const BoolExpr* junction, const List* groups) {
+  List* flat = NIL;
+  for (BoolExpr* operand : Each<BoolExpr>(junction->args)) {
+    const bool nested = IsA(operand, BoolExpr) && operand->boolop == junction->boolop &&
+                        !list_member(groups, operand);
+    flat = nested ? list_concat(flat, FlatOperands(operand, groups)) : lappend(flat, operand);
+  }
+  return flat;
+}
+
 Node* HoistJunction(Shipment& shipment, const BoolExpr* node, bool is_certain, int depth,
                     HoistContext context) {
-  const Junction junction = {node->args, node->boolop == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE,
-                             is_certain};
+  const Junction junction = {FlatOperands(node, context.groups),
+                             node->boolop == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE, is_certain};
   return AsNode(makeBoolExpr(node->boolop, HoistOperands(shipment, junction, depth, context), -1));
 }
 
 // The tests of WHERE guard all that is computed for the query's rows.
 Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext& outer) {
-  HoistContext rows = {outer.conditional, false, outer.guards};
+  HoistContext rows = outer.WithRows(nullptr, NIL);
   List* where = HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE, depth < 0},
                               depth + 1, rows);
   Node* from = Hoist(shipment, AsNode(query->jointree->fromlist), depth + 1, rows);
-  const HoistContext outputs = {rows.conditional, query->groupClause != NIL, rows.guards, &rows};
-  const HoistContext always = {outer.conditional, false, outer.guards, &rows};
+  const HoistContext outputs =
+      rows.WithRows(&rows, get_sortgrouplist_exprs(query->groupClause, query->targetList));
+  const HoistContext always = outer.WithRows(&rows, NIL);
   const bool has_total =
       query->groupingSets != NIL ||
       (query->groupClause == NIL && (query->hasAggs || query->havingQual != nullptr));
@@ -150,22 +168,24 @@ bool IsKey(const KeyUses* uses, Node* node, int depth) {
 
 Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& context) {
   return Substitute(tree, top_depth, [&](Node* node, int depth) -> Node* {
+    // These are computed whatever branch uses them, and must print alike in all places.
+    if (context.of_rows != nullptr && (IsA(node, Aggref) || list_member(context.groups, node))) {
+      return Hoist(shipment, node, depth, *context.of_rows);
+    }
+    const bool conditional = context.conditional || (context.untested && MayRejectRow(node));
     if (IsKey(shipment.key_uses, node, depth)) {
-      shipment.key_uses->Add(context.guards, context.conditional);
+      shipment.key_uses->Add(context.guards, conditional);
     }
     if (IsA(node, Query)) {
       return HoistQuery(shipment, castNode(Query, node), depth, context);
     }
-    // Its arguments are computed whatever branch uses it, and match no GROUP BY.
-    if (IsA(node, Aggref) && context.of_rows != nullptr) {
-      return Hoist(shipment, node, depth, *context.of_rows);
-    }
-    if (!context.grouped && (is_andclause(node) || is_orclause(node))) {
+    if (is_andclause(node) || is_orclause(node)) {
       return HoistJunction(shipment, castNode(BoolExpr, node), false, depth, context);
     }
     const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
-    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth)) {
-      return ParameterFor(shipment, Guarded(AtTopLevel(node, depth), context.guards));
+    if (((branches && !conditional) || IsWorthHoisting(node, conditional)) &&
+        shipment.IsValue(node, depth)) {
+      return ParameterFor(shipment, AtTopLevel(node, depth), context.guards);
     }
     if (!branches) {
       return nullptr;

@@ -2,9 +2,9 @@
 
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/group_objects.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/printing.h"
 #include "extension/sharding/plan/scan_clauses.h"
-#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/table/row_locks.h"
 #include "extension/sharding/table/access_method.h"
 #include "extension/sharding/table/ddl.h"

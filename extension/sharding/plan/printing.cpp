@@ -2,7 +2,6 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/plan/extension_calls.h"
-#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/parameters.h"
 #include "extension/sharding/plan/surplus_rows.h"
@@ -17,27 +16,43 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-// The numbers of those that feed an expression that can fail with an outer row's value, or with the
-// null of a guarded one.
-Bitmapset* ParametersToHide(Node* tree, List* parameters) {
-  const auto is_parameter = [](Node* node, ParamKind kind) {
-    return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
-  };
-  const auto value_of = [parameters](Node* node) {
-    return AsNode(list_nth(parameters, castNode(Param, node)->paramid - 1));
-  };
+bool PassesNullOn(Node* node) {
+  if (IsA(node, OpExpr) || IsA(node, FuncExpr) || IsA(node, ScalarArrayOpExpr)) {
+    return !check_functions_in_node(
+        node, [](Oid function, void*) { return !func_strict(function); }, nullptr);
+  }
+  return IsA(node, Param) || IsA(node, List) || IsA(node, BoolExpr) || IsA(node, RelabelType) ||
+         IsA(node, CoerceViaIO);
+}
+
+bool IsParameter(Node* node, ParamKind kind) {
+  return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
+}
+
+// The numbers of those that feed an expression that can fail: with an outer row's value, or with
+// something that is made of a guarded value's null.
+Bitmapset* ParametersToHide(Node* tree, const Shipment& shipment) {
   tree = Copy(tree);
   AnyInTree(tree, 0, [&](Node* node, int) {
-    if (is_parameter(node, PARAM_EXTERN) && DependsOnRow(value_of(node))) {
+    if (IsParameter(node, PARAM_EXTERN) &&
+        DependsOnRow(list_nth(shipment.parameters, castNode(Param, node)->paramid - 1))) {
       castNode(Param, node)->paramkind = PARAM_EXEC;
     }
     return false;
   });
   Bitmapset* numbers = nullptr;
-  const auto collect = [&](Node* node, int) {
-    if (is_parameter(node, PARAM_EXEC) ||
-        (is_parameter(node, PARAM_EXTERN) && MayBeGuarded(value_of(node)))) {
+  const auto collect_guarded = [&](Node* node, int) {
+    if (IsParameter(node, PARAM_EXTERN) &&
+        bms_is_member(castNode(Param, node)->paramid, shipment.guarded)) {
       numbers = bms_add_member(numbers, castNode(Param, node)->paramid);
+    }
+    return false;
+  };
+  const auto collect = [&](Node* node, int) {
+    if (IsParameter(node, PARAM_EXEC)) {
+      numbers = bms_add_member(numbers, castNode(Param, node)->paramid);
+    } else if (shipment.guarded != nullptr && !PassesNullOn(node)) {
+      AnyInTree(node, 0, collect_guarded);
     }
     return false;
   };
@@ -55,12 +70,9 @@ Bitmapset* ParametersToHide(Node* tree, List* parameters) {
 
 // A group's planner evaluates what it can from the parameters, even if no row would reach it.
 // Subqueries prevent that. COALESCE keeps ANY (…) from taking the subquery for its own.
-char* HideValues(char* text, Node* tree, List* parameters) {
-  bool may_hide = false;
-  for (Node* value : Each(parameters)) {
-    may_hide = may_hide || DependsOnRow(value) || MayBeGuarded(value);
-  }
-  const Bitmapset* hidden = may_hide ? ParametersToHide(tree, parameters) : nullptr;
+char* HideValues(char* text, Node* tree, const Shipment& shipment) {
+  const bool may_hide = shipment.guarded != nullptr || DependsOnRow(shipment.parameters);
+  const Bitmapset* hidden = may_hide ? ParametersToHide(tree, shipment) : nullptr;
   for (int number = bms_next_member(hidden, -1); number >= 0;
        number = bms_next_member(hidden, number)) {
     text = ReplaceParameter(text, number, psprintf("(COALESCE((SELECT $%d)))", number));
@@ -70,7 +82,7 @@ char* HideValues(char* text, Node* tree, List* parameters) {
 
 // With `qualify`, or for an extension's sake, all names outside pg_catalog get their schemas.
 template <typename Print>
-char* PrintForGroup(Node* tree, List* parameters, bool qualify, Print print) {
+char* PrintForGroup(Node* tree, const Shipment& shipment, bool qualify, Print print) {
   const bool extended = AnyInTree(tree, 0, UsesExtension);
   const int level = NewGUCNestLevel();
   if (qualify || extended) {
@@ -79,7 +91,7 @@ char* PrintForGroup(Node* tree, List* parameters, bool qualify, Print print) {
   }
   char* text = print(extended ? DecodeOperands(tree) : tree);
   AtEOXact_GUC(true, level);
-  return HideValues(text, tree, parameters);
+  return HideValues(text, tree, shipment);
 }
 
 }  // namespace
@@ -127,7 +139,7 @@ char* PrintQuery(Query* query, Shipment& shipment) {
     return false;
   });
   const auto print = [&] {
-    return PrintForGroup(AsNode(query), shipment.parameters, ordinary,
+    return PrintForGroup(AsNode(query), shipment, ordinary,
                          [](Node* tree) { return pg_get_querydef(castNode(Query, tree), false); });
   };
   if (target != nullptr) {
@@ -156,7 +168,7 @@ char* PrintExpression(void* expression, Oid relation, Shipment& shipment) {
   Node* own = Substitute(Parameterize(expression, shipment), 0, [relation](Node* node, int) {
     return IsA(node, Var) ? AsNode(KeyColumn(relation, castNode(Var, node)->varattno, 1)) : nullptr;
   });
-  return PrintForGroup(own, shipment.parameters, false, [relation](Node* tree) {
+  return PrintForGroup(own, shipment, false, [relation](Node* tree) {
     return deparse_expression(tree, deparse_context_for("t", relation), false, false);
   });
 }

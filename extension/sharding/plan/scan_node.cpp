@@ -203,7 +203,8 @@ class DistributedScan {
   }
 
   Placement CurrentPlacement() {
-    if (!late_route_ && (plan_.spec.route_is_mutable || placement_.groups.empty())) {
+    const bool key_has_failed = plan_.spec.route_is_tentative && placement_.groups.empty();
+    if (!late_route_ && (plan_.spec.route_is_mutable || key_has_failed)) {
       RequireSameRoute(placement_.chunks, RoutedChunks());
     }
     return late_route_ ? Placement::OfChunks(RoutedChunks()) : placement_;

@@ -3,6 +3,7 @@
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
 #include "extension/sharding/plan/extension_calls.h"
+#include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/parameters.h"
 #include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/text_search.h"
@@ -172,18 +173,15 @@ bool Ships(Node* node) {
          !AnyChild(node, 0, [](Node* child, int) { return !Ships(child); });
 }
 
-bool IsLeaf(Node* node) {
-  return IsA(node, Const) || IsA(node, Param) || IsA(node, Var) || IsA(node, SQLValueFunction);
-}
-
 // Of a parameterized output: whether it could fail for an outer row that has no inner one.
-bool MayRaiseEarly(Node* output, const List* parameters) {
-  return AnyInTree(output, 0, [parameters](Node* node, int) {
+bool MayRaiseEarly(Node* output, const Shipment& shipment) {
+  return AnyInTree(output, 0, [&](Node* node, int) {
     if (!IsA(node, Param) || castNode(Param, node)->paramkind != PARAM_EXTERN) {
       return false;
     }
-    void* value = list_nth(parameters, castNode(Param, node)->paramid - 1);
-    return DependsOnRow(value) && MayRejectInput(value);
+    const int number = castNode(Param, node)->paramid;
+    Node* value = AsNode(list_nth(shipment.parameters, number - 1));
+    return MayRejectRow(bms_is_member(number, shipment.guarded) ? WithoutGuards(value) : value);
   });
 }
 
@@ -218,7 +216,7 @@ bool RunsAtServer(Node* tree, const Shipment& shipment) {
   return Ships(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
            return HidesCollation(part) ||
                   (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
-                  (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment.parameters));
+                  (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment));
          });
 }
 
@@ -238,11 +236,9 @@ bool IsSimpleComparison(Node* node) {
 
 }  // namespace
 
-// A branch that is not taken must not raise, so there a call stays where it is. Built-in ones
-// without arguments, such as now(), are harmless.
+// A branch that is not taken must not raise, so there a call stays where it is.
 bool IsWorthHoisting(Node* node, bool conditional) {
-  if (IsLeaf(node) || (IsA(node, FuncExpr) && castNode(FuncExpr, node)->args == NIL &&
-                       castNode(FuncExpr, node)->funcid < FirstGenbkiObjectId)) {
+  if (IsLeaf(node)) {
     return !IsSharedConfiguration(node);
   }
   return !conditional &&
@@ -276,7 +272,7 @@ bool Shipment::AcceptsOutput(void* expression, bool sorted) const {
   Shipment trial = {relation, NIL, has_settings};
   Node* copy = Parameterize(expression, trial);
   return ((!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial)) &&
-         !MayRaiseEarly(copy, trial.parameters);
+         !MayRaiseEarly(copy, trial);
 }
 
 }  // namespace pgquorum::sharding

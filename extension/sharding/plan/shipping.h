@@ -15,6 +15,7 @@ struct Shipment {
   List* parameters = NIL;     // the expressions of $1, $2, …
   bool has_settings = false;  // the server has the session's, as a standby does and no group
   KeyUses* key_uses = nullptr;
+  Bitmapset* guarded = nullptr;  // the numbers of the parameters that Guarded() has changed
 
   // For a Query, or an expression of one.
   bool Accepts(void* node) const;

@@ -136,10 +136,10 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
   }
 }
 
-bool MayRejectInput(void* tree) {
-  return AnyInTree(tree, 0, [](Node* node, int depth) {
-    return NodeMayRaise(node, depth) && !CanOnlyOverflow(node);
-  });
+bool MayRejectRow(void* tree) {
+  return DependsOnRow(tree) && AnyInTree(tree, 0, [](Node* node, int depth) {
+           return NodeMayRaise(node, depth) && !CanOnlyOverflow(node);
+         });
 }
 
 bool MayRaise(void* tree) {

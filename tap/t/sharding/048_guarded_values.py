@@ -78,6 +78,9 @@ def any_test_guards_all_that_it_skips(test, cluster):
                   "SELECT id % number($1), count(*) FROM notes WHERE {} GROUP BY 1 HAVING id % number($1) < 2",
                   "SELECT count(*) FROM notes n WHERE {} AND EXISTS"
                   " (SELECT FROM tickets t WHERE t.tenant = n.tenant AND $1::text > '' AND t.id = n.id * number($1))",
+                  "SELECT tenant FROM notes GROUP BY 1 HAVING NOT {} OR count(*) > number($1)",
+                  "SELECT count(*) FROM notes WHERE id < 0 OR (id = 1 OR NOT {}) OR id = number($1)",
+                  "SELECT count(*) FROM tickets WHERE CASE WHEN {} THEN $1::int > 0 AND opened <> now() END",
                   "SELECT count(*) FROM events WHERE n > number($1) AND {}",
                   "UPDATE tickets SET votes = number($1) WHERE {} AND tenant = number($1) AND id < 4 RETURNING *"):
         for guard in ("$1 <> ''", "trim($1) <> ''", "given($1)"):
@@ -89,9 +92,21 @@ def any_test_guards_all_that_it_skips(test, cluster):
                 twins.script(f"SELECT * FROM unnest(ARRAY['3', '', NULL]) v, LATERAL ({query.replace('$1', 'v')} OFFSET 0) s")
     twins.script("""
         SELECT count(*) FROM tickets WHERE 'all' = 'all' OR opened > to_timestamp('all', 'YYYY')
+        SELECT count(*) FROM notes GROUP BY id < 9 OR id > number('20') HAVING 1 = 1 OR (id < 9 OR id > number('20'))
         PREPARE kind (text, text) AS SELECT count(*) FROM tickets WHERE $1 = 'id' AND id = number($2)
         EXECUTE kind (NULL, 'x')
         SELECT (SELECT count(*) FROM notes WHERE id < 0 AND (10 / v::int > 1 OR id = number(v))) FROM unnest('{0}'::text[]) v""")
+
+
+def guards_cost_no_index_and_no_pushdown(test, cluster):
+    twins = tickets(cluster, "saver")
+    twins.script("""
+        SET plan_cache_mode = force_generic_plan
+        PREPARE q (text) AS SELECT count(*) FROM tickets WHERE $1 = '' OR title LIKE lower(concat($1, '%'))""")
+    assert "(SELECT $" not in str(twins.spread("EXPLAIN VERBOSE EXECUTE q ('x')"))
+    for subquery in ("count(*) FROM tickets WHERE tenant = n AND (n % 2 = 0 OR opened > now() - interval '1 day')",
+                     "bool_or(opened > timestamptz '2030-01-01' + n * interval '1d') FROM tickets WHERE tenant = n AND n%3 > 0"):
+        assert rows_sent(twins, f"SELECT (SELECT {subquery}) FROM generate_series(1, 2) n") == 2
 
 
 def a_key_counts_if_any_use_of_it_does(test, cluster):
@@ -121,15 +136,21 @@ def a_skipped_key_leaves_the_transaction_as_it_was(test, cluster):
         COMMIT; SELECT sum(votes) FROM tickets""")
 
 
-def a_cancellation_of_a_key_is_not_put_off(test, cluster):
+def only_the_error_of_a_key_is_held_back(test, cluster):
     twins = tickets(cluster, "quitter", """
-        CREATE FUNCTION canceled(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';""")
+        CREATE FUNCTION fail(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RAISE USING ERRCODE = $1; END';
+        CREATE FUNCTION sought(integer) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN PERFORM FROM notes; RETURN $1; END';
+        CREATE FUNCTION checked(integer) RETURNS integer STABLE LANGUAGE plpgsql
+          AS 'BEGIN PERFORM FROM tickets WHERE $1 > 0 AND tenant = sought($1); RETURN $1; END';""")
     twins.script("""
         SET plan_cache_mode = force_generic_plan
-        PREPARE q (text) AS SELECT id FROM tickets WHERE $1 <> '' AND tenant = canceled($1)""")
-    assert twins.spread.outcome("EXECUTE q ('')") == "57014"
+        INSERT INTO tickets SELECT 1, checked(i) FROM generate_series(1, 2) i -- 23505
+        PREPARE q (text) AS SELECT id FROM tickets WHERE $1 < '23' AND tenant = fail($1)
+        EXECUTE q ('22000') -- 22000
+        EXECUTE q ('28000')""")
+    assert twins.spread.outcome("EXECUTE q ('57014')") == "57014"  # a cancellation
 
 
 main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips, a_key_counts_if_any_use_of_it_does,
-     a_skipped_key_leaves_the_transaction_as_it_was, a_cancellation_of_a_key_is_not_put_off,
+     a_skipped_key_leaves_the_transaction_as_it_was, only_the_error_of_a_key_is_held_back, guards_cost_no_index_and_no_pushdown,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
