@@ -9,7 +9,7 @@
 
 namespace pgquorum::sharding {
 
-// A constant, variable or built-in call without arguments, such as now(). None can fail.
+// A constant, variable or built-in call without arguments, such as now().
 bool IsLeaf(Node* node);
 // Unlike MayRaise(), also if it would fail for every row alike, as to_date('x', 'YYYY') does.
 bool CanFail(void* value);

@@ -83,6 +83,7 @@ struct HoistContext {
   List* guards = NIL;
   const HoistContext* of_rows = nullptr;  // for aggregates and `groups`
   const List* groups = NIL;
+  const HoistContext* of_outputs = nullptr;  // for window functions
 
   HoistContext WithRows(const HoistContext* rows, const List* grouped_by) const {
     return {conditional, untested, guards, rows, grouped_by};
@@ -121,17 +122,21 @@ List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
 List* FlatOperands(const BoolExpr* junction, const List* groups) {
   List* flat = NIL;
   for (BoolExpr* operand : Each<BoolExpr>(junction->args)) {
-    const bool nested = IsA(operand, BoolExpr) && operand->boolop == junction->boolop &&
-                        !list_member(groups, operand);
-    flat = nested ? list_concat(flat, FlatOperands(operand, groups)) : lappend(flat, operand);
+    if (!IsA(operand, BoolExpr) || operand->boolop != junction->boolop) {
+      flat = lappend(flat, operand);
+    } else if (list_member(groups, operand)) {
+      // It must stay whole, and the group's parser would flatten a first operand.
+      flat = lcons(makeBoolConst(junction->boolop == AND_EXPR, false), lappend(flat, operand));
+    } else {
+      flat = list_concat(flat, FlatOperands(operand, groups));
+    }
   }
   return flat;
 }
 
-Node* HoistJunction(Shipment& shipment, const BoolExpr* node, bool is_certain, int depth,
-                    HoistContext context) {
+Node* HoistJunction(Shipment& shipment, const BoolExpr* node, int depth, HoistContext context) {
   const Junction junction = {FlatOperands(node, context.groups),
-                             node->boolop == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE, is_certain};
+                             node->boolop == AND_EXPR ? IS_NOT_FALSE : IS_NOT_TRUE};
   return AsNode(makeBoolExpr(node->boolop, HoistOperands(shipment, junction, depth, context), -1));
 }
 
@@ -156,8 +161,10 @@ Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext
     }
     const bool is_output = part == AsNode(query->targetList) || part == query->havingQual ||
                            part == AsNode(query->returningList);
-    return Hoist(shipment, part, below,
-                 IsA(part, Query) || (is_output && !has_total) ? outputs : always);
+    const HoistContext& level = IsA(part, Query) || (is_output && !has_total) ? outputs : always;
+    HoistContext context = level;
+    context.of_outputs = &level;
+    return Hoist(shipment, part, below, context);
   });
 }
 
@@ -172,19 +179,22 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     if (context.of_rows != nullptr && (IsA(node, Aggref) || list_member(context.groups, node))) {
       return Hoist(shipment, node, depth, *context.of_rows);
     }
-    const bool conditional = context.conditional || (context.untested && MayRejectRow(node));
+    if (context.of_outputs != nullptr && IsA(node, WindowFunc)) {
+      return Hoist(shipment, node, depth, *context.of_outputs);
+    }
+    const bool stays =
+        context.conditional || (context.untested && DependsOnRow(node) && MayRaise(node));
     if (IsKey(shipment.key_uses, node, depth)) {
-      shipment.key_uses->Add(context.guards, conditional);
+      shipment.key_uses->Add(context.guards, stays);
     }
     if (IsA(node, Query)) {
       return HoistQuery(shipment, castNode(Query, node), depth, context);
     }
     if (is_andclause(node) || is_orclause(node)) {
-      return HoistJunction(shipment, castNode(BoolExpr, node), false, depth, context);
+      return HoistJunction(shipment, castNode(BoolExpr, node), depth, context);
     }
     const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
-    if (((branches && !conditional) || IsWorthHoisting(node, conditional)) &&
-        shipment.IsValue(node, depth)) {
+    if (((branches && !stays) || IsWorthHoisting(node, stays)) && shipment.IsValue(node, depth)) {
       return ParameterFor(shipment, AtTopLevel(node, depth), context.guards);
     }
     if (!branches) {
@@ -206,8 +216,11 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
 }  // namespace
 
 Node* Parameterize(void* node, Shipment& shipment) {
-  Node* copy = is_andclause(node) ? HoistJunction(shipment, castNode(BoolExpr, node), true, 0, {})
-                                  : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, {});
+  HoistContext context;
+  Node* copy =
+      IsA(node, List)
+          ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE, true}, 0, context))
+          : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
   AnyInTree(copy, 0, SpellOut);
   return copy;
 }

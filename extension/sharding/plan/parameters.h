@@ -5,7 +5,8 @@
 
 namespace pgquorum::sharding {
 
-// A copy of a Query, or of an expression of one, for printing. The values are added to `shipment`.
+// A copy of a Query, an expression or a scan's list of conditions, for printing.
+// The values are added to `shipment`.
 Node* Parameterize(void* node, Shipment& shipment);
 
 }  // namespace pgquorum::sharding

@@ -155,8 +155,7 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   Shipment shipment = {rel->relid};
   if (plan.recheck != NIL) {
     plan.sql =
-        psprintf("%s WHERE %s", plan.sql,
-                 PrintExpression(make_ands_explicit(plan.recheck), table.relation, shipment));
+        psprintf("%s WHERE %s", plan.sql, PrintExpression(plan.recheck, table.relation, shipment));
   }
   if (local == NIL) {
     AddScanClauses(root, rel, table, shipment, plan);

@@ -7,7 +7,7 @@ namespace pgquorum::sharding {
 
 // The text of a query whose tables are named as their chunks, or by schema if they are ordinary.
 char* PrintQuery(Query* query, Shipment& shipment);
-// The text of an expression on the columns of one table.
+// The text of an expression, or of a list of conditions, on the columns of one table.
 char* PrintExpression(void* expression, Oid relation, Shipment& shipment);
 // An empty one for a dropped column.
 List* ColumnNames(Oid relation);

@@ -61,11 +61,26 @@ bool CanCompare(List* clauses, List* targets, bool orders) {
   return true;
 }
 
+bool HasUngroupedColumn(Node* node, const List* groups) {
+  return !IsA(node, Aggref) && !IsA(node, Query) && !list_member(groups, node) &&
+         ((IsA(node, Var) && castNode(Var, node)->varlevelsup == 0) ||
+          AnyChild(node, 0,
+                   [groups](Node* child, int) { return HasUngroupedColumn(child, groups); }));
+}
+
+// A join's merged column also matches its definition, but not once that is split or guarded.
+bool MatchesGroupBy(Query* query) {
+  return query->groupClause == NIL || query->constraintDeps != NIL ||
+         !HasUngroupedColumn(AsNode(list_make2(query->targetList, query->havingQual)),
+                             get_sortgrouplist_exprs(query->groupClause, query->targetList));
+}
+
 bool Ships(Node* node);
 
 bool QueryShips(Query* query) {
   List* targets = query->targetList;
-  bool ships = JoinsArePrintable(query) && CanCompare(query->sortClause, targets, true) &&
+  bool ships = JoinsArePrintable(query) && MatchesGroupBy(query) &&
+               CanCompare(query->sortClause, targets, true) &&
                CanCompare(query->groupClause, targets, false) &&
                CanCompare(query->distinctClause, targets, false);
   for (const WindowClause* window : Each<WindowClause>(query->windowClause)) {

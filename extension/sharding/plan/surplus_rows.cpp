@@ -38,13 +38,19 @@ bool IsSimpleAggregate(const Aggref* call) {
                                         : std::ranges::find(kNames, name) != kNames.end();
 }
 
-// Sums, products and casts of numbers, and whatever is computed from times.
+// Arithmetic with constant divisors, casts of numbers, the commonest functions of text, and
+// whatever is computed from times.
 bool CanOnlyOverflow(Node* call) {
+  static constexpr auto kOfText =
+      std::to_array<Oid>({F_BTRIM_TEXT, F_LOWER_TEXT, F_UPPER_TEXT, F_CONCAT});
   const auto* function = reinterpret_cast<FuncExpr*>(call);
   const auto* operation = reinterpret_cast<OpExpr*>(call);
   bool takes_numbers = false;
   if (IsA(call, OpExpr) && operation->opno < FirstGenbkiObjectId) {
-    takes_numbers = strpbrk(get_opname(operation->opno), "+-*") != nullptr;
+    const char* signs = IsA(llast(operation->args), Const) ? "+-*/%" : "+-*";
+    takes_numbers = strpbrk(get_opname(operation->opno), signs) != nullptr;
+  } else if (IsA(call, FuncExpr) && std::ranges::find(kOfText, function->funcid) != kOfText.end()) {
+    return true;
   } else if (IsA(call, FuncExpr) && function->funcid < FirstGenbkiObjectId) {
     takes_numbers = function->funcformat == COERCE_EXPLICIT_CAST ||
                     function->funcformat == COERCE_IMPLICIT_CAST;

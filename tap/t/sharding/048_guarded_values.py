@@ -92,10 +92,24 @@ def any_test_guards_all_that_it_skips(test, cluster):
                 twins.script(f"SELECT * FROM unnest(ARRAY['3', '', NULL]) v, LATERAL ({query.replace('$1', 'v')} OFFSET 0) s")
     twins.script("""
         SELECT count(*) FROM tickets WHERE 'all' = 'all' OR opened > to_timestamp('all', 'YYYY')
-        SELECT count(*) FROM notes GROUP BY id < 9 OR id > number('20') HAVING 1 = 1 OR (id < 9 OR id > number('20'))
+        SELECT (SELECT count(*) FROM tickets WHERE abs(n) = 1 OR opened > now() + n * interval '999999y')
+          FROM generate_series(1, 1) n
+        SELECT (SELECT id FROM tickets WHERE id < 0 ORDER BY v::int > 0 AND title > concat(v) LIMIT 1) FROM unnest(ARRAY['']) v
         PREPARE kind (text, text) AS SELECT count(*) FROM tickets WHERE $1 = 'id' AND id = number($2)
         EXECUTE kind (NULL, 'x')
         SELECT (SELECT count(*) FROM notes WHERE id < 0 AND (10 / v::int > 1 OR id = number(v))) FROM unnest('{0}'::text[]) v""")
+
+
+def groups_and_windows_are_computed_whatever_uses_them(test, cluster):
+    tickets(cluster, "grouper", OBJECTS).script("""
+        SELECT count(*) FROM notes WHERE tenant = 1
+          GROUP BY id < 9 OR id > number('20') HAVING 1 = 1 OR (id < 9 OR id > number('20'))
+        SELECT count(*) FROM tickets WHERE tenant = 1 GROUP BY id BETWEEN 1 AND 5 HAVING id BETWEEN 1 AND 5 AND count(*) > 0
+        SELECT coalesce(t.id, n.id), count(*) FROM tickets t FULL JOIN notes n USING (tenant, id) GROUP BY id
+        SELECT count(*) FROM tickets t FULL JOIN notes n USING (tenant, id)
+          GROUP BY tenant, id % number('3') HAVING 1 = 0 OR coalesce(t.id, n.id) % number('3') > 0
+        SELECT (SELECT n + 1 > 0 OR ntile(greatest(extract(day FROM d)::int, 0)) OVER () > 0
+          FROM tickets WHERE tenant = 1 AND id = 1) FROM (VALUES (1, now()), (2, now())) o (n, d)""")
 
 
 def guards_cost_no_index_and_no_pushdown(test, cluster):
@@ -105,6 +119,7 @@ def guards_cost_no_index_and_no_pushdown(test, cluster):
         PREPARE q (text) AS SELECT count(*) FROM tickets WHERE $1 = '' OR title LIKE lower(concat($1, '%'))""")
     assert "(SELECT $" not in str(twins.spread("EXPLAIN VERBOSE EXECUTE q ('x')"))
     for subquery in ("count(*) FROM tickets WHERE tenant = n AND (n % 2 = 0 OR opened > now() - interval '1 day')",
+                     "count(*) FROM tickets WHERE tenant = n AND (n % 2 = 0 OR opened > concat('2030-1-', n)::timestamptz)",
                      "bool_or(opened > timestamptz '2030-01-01' + n * interval '1d') FROM tickets WHERE tenant = n AND n%3 > 0"):
         assert rows_sent(twins, f"SELECT (SELECT {subquery}) FROM generate_series(1, 2) n") == 2
 
@@ -153,4 +168,5 @@ def only_the_error_of_a_key_is_held_back(test, cluster):
 
 main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips, a_key_counts_if_any_use_of_it_does,
      a_skipped_key_leaves_the_transaction_as_it_was, only_the_error_of_a_key_is_held_back, guards_cost_no_index_and_no_pushdown,
+     groups_and_windows_are_computed_whatever_uses_them,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
