@@ -27,8 +27,7 @@ std::string TextOf(const char* text) {
 
 }  // namespace
 
-Status TryCall(void (*call)(void*), void* argument) {
-  ErrorData* error = CatchCall(call, argument);
+Status TakeStatus(ErrorData* error) {
   if (error == nullptr) {
     return Status::Ok();
   }

@@ -16,20 +16,20 @@ namespace pgquorum::pg {
 
 namespace internal {
 ErrorData* CatchCall(void (*call)(void*), void* argument);
-Status TryCall(void (*call)(void*), void* argument);
+Status TakeStatus(ErrorData* error);
 void FinallyCall(void (*call)(void*), void* argument, void (*cleanup)(void*),
                  void* cleanup_argument);
 }  // namespace internal
 
-template <typename F>
-Status Try(F f) {
-  return internal::TryCall([](void* p) { (*static_cast<F*>(p))(); }, &f);
-}
-
-// The same with the whole error, in the caller's memory context, for ReThrowError(). Null: none.
+// Try() with the whole error, in the caller's memory context, for ReThrowError(). Null: none.
 template <typename F>
 ErrorData* Catch(F f) {
   return internal::CatchCall([](void* p) { (*static_cast<F*>(p))(); }, &f);
+}
+
+template <typename F>
+Status Try(F f) {
+  return internal::TakeStatus(Catch(std::move(f)));
 }
 
 // Runs `f`, then `cleanup`, also when `f` raises; the error goes on afterwards. Neither the

@@ -10,23 +10,29 @@ extern "C" {
 
 namespace pgquorum::pg {
 
-// Nothing is left of `work` if it raises. The caller keeps the status where no error jumps over it.
+// As Catch(), but nothing is left of `work` if it raises.
 template <typename F>
-Status TryInSubtransaction(F work) {
+ErrorData* CatchInSubtransaction(F work) {
   MemoryContext memory = CurrentMemoryContext;
   ResourceOwner owner = CurrentResourceOwner;
   BeginInternalSubTransaction(nullptr);
   MemoryContextSwitchTo(memory);
-  Status status = Try([&] {
+  ErrorData* error = Catch([&] {
     work();
     ReleaseCurrentSubTransaction();
   });
-  if (!status.ok()) {
+  if (error != nullptr) {
     RollbackAndReleaseCurrentSubTransaction();
   }
   MemoryContextSwitchTo(memory);
   CurrentResourceOwner = owner;
-  return status;
+  return error;
+}
+
+// The caller keeps the status where no error jumps over it.
+template <typename F>
+Status TryInSubtransaction(F work) {
+  return internal::TakeStatus(CatchInSubtransaction(work));
 }
 
 }  // namespace pgquorum::pg

@@ -13,7 +13,6 @@ extern "C" {
 #include "utils/fmgrprotos.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/resowner.h"
 #include "utils/syscache.h"
 }
 
@@ -27,7 +26,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/internal_function.h"
-#include "sqlstates.h"
+#include "pgcommon/subtransaction.h"
 
 namespace pgquorum::standby_sequences {
 namespace {
@@ -97,19 +96,12 @@ bool PostgresDefines(PGFunction function, Oid sequence) {
   if (TransactionStartedDuringRecovery()) {
     return false;
   }
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  pg::ErrorText error = {};
-  const auto call = [&] { DirectFunctionCall1(function, ObjectIdGetDatum(sequence)); };
-  BeginInternalSubTransaction(nullptr);
-  const bool defined = pg::Attempt([&] { return pg::Try(call); }, error);
-  defined ? ReleaseCurrentSubTransaction() : RollbackAndReleaseCurrentSubTransaction();
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
-  if (!defined && strcmp(error.sqlstate, sqlstate::kObjectNotInPrerequisiteState) != 0) {
-    pg::Raise(error);
+  ErrorData* error =
+      pg::CatchInSubtransaction([&] { DirectFunctionCall1(function, ObjectIdGetDatum(sequence)); });
+  if (error != nullptr && error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE) {
+    ReThrowError(error);
   }
-  return defined;
+  return error == nullptr;
 }
 
 Datum CurrentValue(PGFunction next, FunctionCallInfo fcinfo) {

@@ -9,7 +9,6 @@ extern "C" {
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
-#include "utils/resowner.h"
 #include "utils/syscache.h"
 }
 
@@ -24,6 +23,7 @@ extern "C" {
 #include "pgcommon/compat_session.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/subtransaction.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -98,13 +98,7 @@ HTAB* SequenceTable() {
 
 // The server creates it before it finds that there is no such sequence.
 void CreateSequenceTable() {
-  MemoryContext memory = CurrentMemoryContext;
-  ResourceOwner owner = CurrentResourceOwner;
-  BeginInternalSubTransaction(nullptr);
-  pg::Catch([] { DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); });
-  RollbackAndReleaseCurrentSubTransaction();
-  MemoryContextSwitchTo(memory);
-  CurrentResourceOwner = owner;
+  pg::CatchInSubtransaction([] { DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); });
 }
 
 template <typename Visit>
