@@ -79,6 +79,10 @@ void ForTransaction(F body) {
   CurrentResourceOwner = caller;
 }
 
+inline bool IsParameter(Node* node, ParamKind kind) {
+  return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
+}
+
 // In the functions below, `depth` counts the queries that were entered on the way to a node.
 
 // Whether `test(child, depth)` holds for a direct child.

@@ -8,9 +8,6 @@ extern "C" {
 #include "optimizer/optimizer.h"
 }
 
-#include <algorithm>
-#include <array>
-
 namespace pgquorum::sharding {
 namespace {
 
@@ -24,9 +21,9 @@ bool MayReadGroups(Node* node, int /*depth*/) {
       nullptr);
 }
 
-// A custom plan on one server evaluates the value in spite of the guards that are left out here.
-// They would make it vary by row, or repeat the calls of a policy's functions, or requests to the
-// groups.
+// The other guards would make the value vary by row, or repeat the calls of a policy's functions,
+// or requests to the groups. Without them a parameter's error is deferred, and a key fails as it
+// does in the estimates of a custom plan on one server.
 bool IsWorthTesting(Node* guard, Node* value) {
   if (DependsOnRow(value) || DependsOnRow(guard)) {
     return DependsOnRow(value);
@@ -37,7 +34,7 @@ bool IsWorthTesting(Node* guard, Node* value) {
 
 List* GuardsFor(Node* value, const List* guards) {
   List* tested = NIL;
-  for (Node* guard : Each(guards != NIL && CanFail(value) ? guards : NIL)) {
+  for (Node* guard : Each(guards)) {
     tested = IsWorthTesting(guard, value) ? lappend(tested, guard) : tested;
   }
   return tested;
@@ -74,10 +71,6 @@ Node* Guarded(Node* value, const List* guards) {
   return tested == NIL ? value : AsNode(NullUnless(make_ands_explicit(tested), AsExpr(value)));
 }
 
-Node* WithoutGuards(Node* guarded) {
-  return AsNode(linitial_node(CaseWhen, castNode(CaseExpr, guarded)->args)->result);
-}
-
 void KeyUses::Add(const List* guards, bool conditional) {
   List* tested = GuardsFor(key_, guards);
   conditions_ = list_append_unique(conditions_, make_ands_explicit(tested));
@@ -86,16 +79,12 @@ void KeyUses::Add(const List* guards, bool conditional) {
 }
 
 List* KeyUses::GuardedRoute() const {
+  if (IsUndecided()) {
+    return NIL;
+  }
   return certain_ || conditions_ == NIL
              ? route_
              : list_make1(NullUnless(make_orclause(conditions_), AsExpr(key_)));
-}
-
-// A function may raise any code. Holding one back is safe: the scan computes the value again.
-bool IsErrorOfValue(std::string_view sqlstate) {
-  static constexpr auto kOfServer =
-      std::to_array<std::string_view>({"08", "0A", "25", "40", "53", "54", "55", "57", "58", "XX"});
-  return std::ranges::find(kOfServer, sqlstate.substr(0, 2)) == kOfServer.end();
 }
 
 }  // namespace pgquorum::sharding

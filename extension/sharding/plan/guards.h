@@ -1,11 +1,8 @@
-// The coordinator computes a scan's values before any row is read. It must not fail for one that
-// PostgreSQL would skip, such as the cast in `$1 = '' OR day > $1::date`.
+// Keeps the coordinator from computing what PostgreSQL would skip, such as the cast in
+// `$1 = '' OR day > $1::date`. This matters where no error can be deferred (deferred_errors.h).
 #pragma once
 
 #include "extension/sharding/nodes.h"
-#include "extension/sharding/table/rows.h"
-#include "pgcommon/boundary.h"
-#include "pgcommon/subtransaction.h"
 
 namespace pgquorum::sharding {
 
@@ -18,19 +15,20 @@ Expr* NullUnless(Expr* condition, Expr* value);
 // `guards` are tests without columns, in the order of evaluation. If one is false, the value has no
 // effect on the result.
 Node* Guarded(Node* value, const List* guards);
-Node* WithoutGuards(Node* guarded);
 
 // Where a fragment uses its key, if that can fail. If no use has an effect, any chunk gives the
 // same result.
 class KeyUses {
  public:
   explicit KeyUses(List* route)
-      : route_(route), key_(CanFail(route) ? AsNode(linitial(route)) : nullptr) {}
+      : route_(route),
+        key_(route != NIL && CanFail(linitial(route)) ? AsNode(linitial(route)) : nullptr) {}
 
   Node* key() const { return key_; }
   void Add(const List* guards, bool conditional);
   // Whether only the group could tell if the key is needed.
   bool IsUndecided() const { return conditional_ && !certain_; }
+  // None if it is undecided.
   List* GuardedRoute() const;
 
  private:
@@ -40,22 +38,5 @@ class KeyUses {
   bool certain_ = false;
   bool conditional_ = false;
 };
-
-// Whether it says nothing about the server or the transaction.
-bool IsErrorOfValue(std::string_view sqlstate);
-
-// For values that the query may never need. Such an error only ends `evaluate`.
-template <typename F>
-void EvaluateAhead(F evaluate) {
-  if (IsInParallelMode()) {  // which allows no subtransaction
-    return evaluate();
-  }
-  FlushInserts();  // or the error of a queued write could be taken for one of the value
-  static Status status;
-  status = pg::TryInSubtransaction(evaluate);
-  if (!status.ok() && !IsErrorOfValue(status.sqlstate())) {
-    pg::Boundary([] { return status; });
-  }
-}
 
 }  // namespace pgquorum::sharding

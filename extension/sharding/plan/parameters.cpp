@@ -33,8 +33,17 @@ Node* AtTopLevel(Node* value, int depth) {
   return value;
 }
 
+bool ReadsInitplan(const Shipment& shipment, Node* value) {
+  return AnyInTree(value, 0, [&](Node* node, int) {
+    return IsParameter(node, PARAM_EXEC) &&
+           list_member_int(shipment.initplan_results, castNode(Param, node)->paramid);
+  });
+}
+
 Node* ParameterFor(Shipment& shipment, Node* bare, const List* guards) {
-  Node* value = Guarded(bare, guards);
+  Node* value = guards != NIL && (CanFail(bare) || ReadsInitplan(shipment, bare))
+                    ? Guarded(bare, guards)
+                    : bare;
   int index = 0;
   while (index < list_length(shipment.parameters) &&
          !equal(list_nth(shipment.parameters, index), value)) {
@@ -73,13 +82,12 @@ List* TestsAmong(const Shipment& shipment, const List* operands, int depth) {
 // An AND or OR.
 struct Junction {
   List* operands;
-  BoolTestType undecided;   // holds for an operand after which the others still matter
-  bool is_certain = false;  // PostgreSQL too evaluates its tests before it reads a row
+  BoolTestType undecided;  // holds for an operand after which the others still matter
 };
 
 struct HoistContext {
   bool conditional = false;  // in a branch of CASE or COALESCE
-  bool untested = false;     // behind a test of an outer row that only the group may evaluate
+  bool untested = false;     // beside a test without columns that needs a subquery
   List* guards = NIL;
   const HoistContext* of_rows = nullptr;  // for aggregates and `groups`
   const List* groups = NIL;
@@ -90,8 +98,7 @@ struct HoistContext {
   }
 
   void AddGuard(Node* test, const Junction& junction, int depth) {
-    if (conditional || (!junction.is_certain && MayRejectRow(test))) {
-      untested = true;
+    if (conditional) {
       return;
     }
     BooleanTest* guard = makeNode(BooleanTest);
@@ -113,7 +120,11 @@ List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
     hoisted = lappend(hoisted, Hoist(shipment, test, depth, context));
     context.AddGuard(test, junction, depth);
   }
-  for (Node* operand : Each(list_difference_ptr(junction.operands, tests))) {
+  const List* others = list_difference_ptr(junction.operands, tests);
+  for (Node* operand : Each(others)) {
+    context.untested |= !contain_vars_of_level(operand, 0) && checkExprHasSubLink(operand);
+  }
+  for (Node* operand : Each(others)) {
     hoisted = lappend(hoisted, Hoist(shipment, operand, depth, context));
   }
   return hoisted;
@@ -143,8 +154,8 @@ Node* HoistJunction(Shipment& shipment, const BoolExpr* node, int depth, HoistCo
 // The tests of WHERE guard all that is computed for the query's rows.
 Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext& outer) {
   HoistContext rows = outer.WithRows(nullptr, NIL);
-  List* where = HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE, depth < 0},
-                              depth + 1, rows);
+  List* where =
+      HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE}, depth + 1, rows);
   Node* from = Hoist(shipment, AsNode(query->jointree->fromlist), depth + 1, rows);
   const HoistContext outputs =
       rows.WithRows(&rows, get_sortgrouplist_exprs(query->groupClause, query->targetList));
@@ -182,10 +193,9 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     if (context.of_outputs != nullptr && IsA(node, WindowFunc)) {
       return Hoist(shipment, node, depth, *context.of_outputs);
     }
-    const bool stays =
-        context.conditional || (context.untested && DependsOnRow(node) && MayRaise(node));
     if (IsKey(shipment.key_uses, node, depth)) {
-      shipment.key_uses->Add(context.guards, stays);
+      shipment.key_uses->Add(context.guards,
+                             context.conditional || (context.untested && DependsOnRow(node)));
     }
     if (IsA(node, Query)) {
       return HoistQuery(shipment, castNode(Query, node), depth, context);
@@ -194,7 +204,8 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
       return HoistJunction(shipment, castNode(BoolExpr, node), depth, context);
     }
     const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
-    if (((branches && !stays) || IsWorthHoisting(node, stays)) && shipment.IsValue(node, depth)) {
+    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth) &&
+        !(context.conditional && ReadsInitplan(shipment, node))) {
       return ParameterFor(shipment, AtTopLevel(node, depth), context.guards);
     }
     if (!branches) {
@@ -217,10 +228,9 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
 
 Node* Parameterize(void* node, Shipment& shipment) {
   HoistContext context;
-  Node* copy =
-      IsA(node, List)
-          ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE, true}, 0, context))
-          : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
+  Node* copy = IsA(node, List)
+                   ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE}, 0, context))
+                   : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
   AnyInTree(copy, 0, SpellOut);
   return copy;
 }

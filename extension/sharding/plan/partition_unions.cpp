@@ -1,6 +1,7 @@
 #include "extension/sharding/plan/partition_unions.h"
 
 #include "extension/sharding/codec.h"
+#include "extension/sharding/plan/deferred_errors.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/locus.h"
 #include "extension/sharding/plan/printing.h"
@@ -79,7 +80,11 @@ List* WithValues(List* conditions, ParamListInfo parameters) {
   const auto fold = [&] {
     folded = estimate_expression_value(root, AsNode(make_ands_explicit(Copy(conditions))));
   };
-  CanFail(conditions) ? EvaluateAhead(fold) : fold();
+  if (CanFail(conditions)) {
+    EvaluateAhead(fold);
+  } else {
+    fold();
+  }
   return make_ands_implicit(AsExpr(folded));
 }
 

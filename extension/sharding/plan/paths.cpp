@@ -65,7 +65,7 @@ const FragmentCall* FragmentCallOf(const RangeTblEntry* entry) {
 void DescribeRoute(const PlannerInfo* root, ScanPlan& plan) {
   // A test without columns can skip the scan, and so can the query above.
   const bool conditional = root->hasPseudoConstantQuals || root->query_level > 1;
-  plan.spec.route_is_tentative = conditional && CanFail(plan.route);
+  plan.spec.route_is_tentative = conditional && plan.route != NIL && CanFail(linitial(plan.route));
   plan.spec.route_is_mutable = contain_mutable_functions(AsNode(plan.route));
 }
 
@@ -100,12 +100,23 @@ Plan* PlanFragment(PlannerInfo* root, RelOptInfo* rel, CustomPath* /*path*/, Lis
   return &node->scan.plan;
 }
 
+Shipment ShipmentOf(const PlannerInfo* root, const RelOptInfo* rel) {
+  List* results = NIL;
+  for (; root != nullptr; root = root->parent_root) {
+    for (const SubPlan* initplan : Each<SubPlan>(root->init_plans)) {
+      results = list_concat(results, initplan->setParam);
+    }
+  }
+  return {.relation = rel->relid, .initplan_results = results};
+}
+
 // A condition must not see rows that a policy or barrier view would hide from it.
-List* ShippedConditions(RelOptInfo* rel, List* clauses) {
+List* ShippedConditions(const PlannerInfo* root, RelOptInfo* rel, List* clauses) {
+  const Shipment shipment = ShipmentOf(root, rel);
   List* shipped = NIL;
   for (RestrictInfo* clause : Each<RestrictInfo>(clauses)) {
     if (!clause->pseudoconstant && restriction_is_securely_promotable(clause, rel) &&
-        Shipment{rel->relid}.Accepts(clause->clause)) {
+        shipment.Accepts(clause->clause)) {
       shipped = lappend(shipped, clause->clause);
     }
   }
@@ -124,7 +135,7 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   Relation relation = table_open(planner_rt_fetch(rel->relid, root)->relid, NoLock);
   const Table table = TableOf(relation);
   ScanPlan plan;
-  plan.recheck = ShippedConditions(rel, clauses);
+  plan.recheck = ShippedConditions(root, rel, clauses);
   List* local = list_difference_ptr(extract_actual_clauses(clauses, false), plan.recheck);
   Bitmapset* used = nullptr;
   pull_varattnos(AsNode(list_make2(rel->reltarget->exprs, local)), rel->relid, &used);
@@ -152,7 +163,7 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
   const char* tid = !plan.spec.keeps_rows ? "" : plan.columns == NIL ? "ctid" : "ctid, ";
   plan.sql = psprintf("SELECT %s%s FROM %s", tid, ColumnList(relation->rd_att, plan.columns),
                       table.ChunkName());
-  Shipment shipment = {rel->relid};
+  Shipment shipment = ShipmentOf(root, rel);
   if (plan.recheck != NIL) {
     plan.sql =
         psprintf("%s WHERE %s", plan.sql, PrintExpression(plan.recheck, table.relation, shipment));
@@ -177,7 +188,7 @@ List* TakePaths(RelOptInfo* rel) {
   return std::exchange(rel->pathlist, NIL);
 }
 
-bool GroupsCanFollow(RelOptInfo* rel, Path* path) {
+bool GroupsCanFollow(const PlannerInfo* root, RelOptInfo* rel, Path* path) {
   List* parts = NIL;
   if (IsA(path, IndexPath)) {
     List* conditions = NIL;
@@ -185,7 +196,7 @@ bool GroupsCanFollow(RelOptInfo* rel, Path* path) {
       conditions = lappend(conditions, clause->rinfo);
     }
     return GroupsHaveIndex(castNode(IndexPath, path)->indexinfo->indexoid) &&
-           list_length(ShippedConditions(rel, conditions)) == list_length(conditions);
+           list_length(ShippedConditions(root, rel, conditions)) == list_length(conditions);
   }
   if (IsA(path, BitmapHeapPath)) {
     parts = list_make1(castNode(BitmapHeapPath, path)->bitmapqual);
@@ -196,15 +207,15 @@ bool GroupsCanFollow(RelOptInfo* rel, Path* path) {
   }
   bool can = true;
   for (Path* part : Each<Path>(parts)) {
-    can = can && GroupsCanFollow(rel, part);
+    can = can && GroupsCanFollow(root, rel, part);
   }
   return can;
 }
 
-List* TakeUsablePaths(RelOptInfo* rel) {
+List* TakeUsablePaths(const PlannerInfo* root, RelOptInfo* rel) {
   List* usable = NIL;
   for (Path* path : Each<Path>(TakePaths(rel))) {
-    usable = GroupsCanFollow(rel, path) ? lappend(usable, path) : usable;
+    usable = GroupsCanFollow(root, rel, path) ? lappend(usable, path) : usable;
   }
   return usable;
 }
@@ -212,7 +223,7 @@ List* TakeUsablePaths(RelOptInfo* rel) {
 // The local paths that tell what the groups' work costs.
 List* TakePathsOfChunks(PlannerInfo* root, RelOptInfo* rel) {
   const int count = list_length(rel->pathlist);
-  if (List* usable = TakeUsablePaths(rel); list_length(usable) == count) {
+  if (List* usable = TakeUsablePaths(root, rel); list_length(usable) == count) {
     return usable;
   }
   // The others may have displaced the best usable ones, so each index gets a turn alone.
@@ -221,7 +232,7 @@ List* TakePathsOfChunks(PlannerInfo* root, RelOptInfo* rel) {
   for (IndexOptInfo* index : Each<IndexOptInfo>(indexes)) {
     rel->indexlist = list_make1(index);
     create_index_paths(root, rel);
-    paths = list_concat(paths, TakeUsablePaths(rel));
+    paths = list_concat(paths, TakeUsablePaths(root, rel));
   }
   rel->indexlist = indexes;
   return paths;
@@ -323,7 +334,7 @@ void SetDistributedPaths(PlannerInfo* root, RelOptInfo* rel, Index /*index*/,
     for (const Path* local : Each<Path>(TakePathsOfChunks(root, rel))) {
       List* joining = local->param_info == nullptr
                           ? NIL
-                          : ShippedConditions(rel, local->param_info->ppi_clauses);
+                          : ShippedConditions(root, rel, local->param_info->ppi_clauses);
       if (joining != NIL || bms_equal(PATH_REQ_OUTER(local), rel->lateral_relids)) {
         const HashEquality route = RouteOfTable(
             table, rel, list_concat(joining, extract_actual_clauses(rel->baserestrictinfo, false)));

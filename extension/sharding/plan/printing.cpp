@@ -25,10 +25,6 @@ bool PassesNullOn(Node* node) {
          IsA(node, CoerceViaIO);
 }
 
-bool IsParameter(Node* node, ParamKind kind) {
-  return IsA(node, Param) && castNode(Param, node)->paramkind == kind;
-}
-
 // The numbers of those that feed an expression that can fail: with an outer row's value, or with
 // something that is made of a guarded value's null.
 Bitmapset* ParametersToHide(Node* tree, const Shipment& shipment) {

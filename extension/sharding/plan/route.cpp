@@ -1,7 +1,7 @@
 #include "extension/sharding/plan/route.h"
 
 #include "extension/sharding/catalog.h"
-#include "extension/sharding/plan/guards.h"
+#include "extension/sharding/plan/deferred_errors.h"
 
 extern "C" {
 #include "executor/executor.h"
@@ -31,7 +31,11 @@ ChunkSet ChunksOfRoute(ExprState* route, ExprContext* context, const ScanSpec& s
 ChunkSet ExpectedChunks(ExprState* route, ExprContext* context, const ScanSpec& spec) {
   ChunkSet chunks;
   const auto find = [&] { chunks = ChunksOfRoute(route, context, spec); };
-  spec.route_is_tentative ? EvaluateAhead(find) : find();
+  if (spec.route_is_tentative) {
+    EvaluateAhead(find);
+  } else {
+    find();
+  }
   return chunks;
 }
 

@@ -1,10 +1,12 @@
 #include "extension/sharding/plan/scan_node.h"
 
+#include "extension/sharding/plan/deferred_errors.h"
 #include "extension/sharding/plan/lock_node.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/partition_unions.h"
 #include "extension/sharding/plan/route.h"
 #include "extension/sharding/plan/scan_plan.h"
+#include "extension/sharding/plan/scan_values.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/subquery_node.h"
 #include "extension/sharding/plan/upsert_node.h"
@@ -37,7 +39,8 @@ class DistributedScan {
     PlanState* self = &state_.ss.ps;
     fragment_sql_ = plan_.sql;
     codec_ = RowCodec(slot()->tts_tupleDescriptor, plan_.columns);
-    parameters_ = ExecInitExprList(plan_.parameters, self);
+    values_ = ScanValues(plan_, self);
+    run_memory_ = NewContext(executor->es_query_cxt);
     route_ = plan_.route == NIL ? nullptr : ExecInitExpr(AsExpr(linitial(plan_.route)), self);
     ChoosePartitions();
     for (SubPlan* input : Each<SubPlan>(plan_.inputs)) {
@@ -45,9 +48,8 @@ class DistributedScan {
       inputs_ = lappend(inputs_, llast_node(SubPlanState, self->subPlan)->planstate);
     }
     recheck_ = executor->es_epq_active != nullptr ? ExecInitQual(plan_.recheck, self) : nullptr;
-    late_route_ = AnyInTree(plan_.route, 0, [](Node* node, int) {
-      return IsA(node, Param) && castNode(Param, node)->paramkind == PARAM_EXEC;
-    });
+    late_route_ =
+        AnyInTree(plan_.route, 0, [](Node* node, int) { return IsParameter(node, PARAM_EXEC); });
     if (plan_.spec.locks_if_drained) {
       WatchRuns(executor);
     }
@@ -85,9 +87,11 @@ class DistributedScan {
       if (!std::exchange(open_, true)) {
         Open();
       }
-      if (std::string_view row; standbys_ != nullptr ? standbys_->Next(row) : cursor_.Next(row)) {
-        Store(row);
-      }
+      WithDeferredErrors(deferred_errors_, [this] {
+        if (std::string_view row; standbys_ != nullptr ? standbys_->Next(row) : cursor_.Next(row)) {
+          Store(row);
+        }
+      });
     });
     return slot();
   }
@@ -214,7 +218,6 @@ class DistributedScan {
     const EState* executor = state_.ss.ps.state;
     Fragment fragment = {
         .sql = plan_.sql,
-        .parameters = makeParamList(list_length(parameters_)),
         .column_types = ColumnTypes(slot()->tts_tupleDescriptor, plan_.columns),
         .command = plan_.spec.writes ? executor->es_output_cid : executor->es_snapshot->curcid,
         .workers = plan_.spec.parallel,
@@ -223,12 +226,7 @@ class DistributedScan {
         .ordinary_tables = standbys_ != nullptr ? executor->es_plannedstmt->relationOids : NIL};
     fragment.column_types =
         plan_.spec.keeps_rows ? lcons_oid(TIDOID, fragment.column_types) : fragment.column_types;
-    ParamExternData* parameter = fragment.parameters->params;
-    for (ExprState* value : Each<ExprState>(parameters_)) {
-      parameter->ptype = exprType(AsNode(value->expr));
-      parameter->value = ExecEvalExpr(value, context(), &parameter->isnull);
-      ++parameter;
-    }
+    values_.Bind(fragment);
     return fragment;
   }
 
@@ -237,18 +235,26 @@ class DistributedScan {
         lookup != nullptr && lookup->rows != nullptr) {
       return cursor_.OpenWith(lookup->placement, BytesOf(*lookup->rows));
     }
-    EState* executor = state_.ss.ps.state;
     if (plan_.spec.writes) {
-      NoteChange(executor->es_output_cid);
+      NoteChange(state_.ss.ps.state->es_output_cid);
     }
-    Fragment fragment = CurrentFragment();
-    if (standbys_ != nullptr) {
-      return standbys_->Run(fragment, plan_.spec.split, plan_.spec.parallel, executor->es_snapshot);
-    }
+    Fragment fragment;
+    MemoryContextReset(run_memory_);
+    InContext(run_memory_, [&] { fragment = CurrentFragment(); });
+    deferred_errors_ = fragment.deferred_errors;
+    WithDeferredErrors(deferred_errors_, [&] { Run(fragment); });
+  }
+
+  void Run(Fragment fragment) {
+    EState* executor = state_.ss.ps.state;
     lock_ = locks() ? plan_.spec.lock : kNoRowLock;
     if (lock_ != kNoRowLock) {
       fragment.sql = plan_.locking_sql;
       fragment.writes = true;
+    }
+    fragment.sql = WithFailingParameters(fragment.sql, deferred_errors_);
+    if (standbys_ != nullptr) {
+      return standbys_->Run(fragment, plan_.spec.split, plan_.spec.parallel, executor->es_snapshot);
     }
     cursor_.Begin(CurrentPlacement());
     CheckConfigurationsOfOldGroups(fragment.sql, cursor_.placement().groups);
@@ -286,7 +292,9 @@ class DistributedScan {
   const char* fragment_sql_ = nullptr;  // without the unions of partitions
   std::optional<uint64> chosen_at_;
   RowCodec codec_;
-  List* parameters_ = NIL;
+  ScanValues values_;
+  MemoryContext run_memory_ = nullptr;  // for the fragment of the cursor
+  const List* deferred_errors_ = NIL;
   List* inputs_ = NIL;
   ExprState* route_ = nullptr;
   ExprState* recheck_ = nullptr;

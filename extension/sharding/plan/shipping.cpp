@@ -5,14 +5,15 @@
 #include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/parameters.h"
-#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/using_joins.h"
 
 extern "C" {
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_proc.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
+#include "parser/parsetree.h"
 #include "utils/fmgroids.h"
 }
 
@@ -61,17 +62,29 @@ bool CanCompare(List* clauses, List* targets, bool orders) {
   return true;
 }
 
-bool HasUngroupedColumn(Node* node, const List* groups) {
-  return !IsA(node, Aggref) && !IsA(node, Query) && !list_member(groups, node) &&
-         ((IsA(node, Var) && castNode(Var, node)->varlevelsup == 0) ||
-          AnyChild(node, 0,
-                   [groups](Node* child, int) { return HasUngroupedColumn(child, groups); }));
+bool IsGroupedByPrimaryKey(const Query* query, int table, List* groups) {
+  const RangeTblEntry* entry = rt_fetch(table, query->rtable);
+  List* constraints = NIL;
+  return entry->rtekind == RTE_RELATION &&
+         check_functional_grouping(entry->relid, static_cast<Index>(table), 0, groups,
+                                   &constraints);
+}
+
+bool HasUngroupedColumn(Node* node, const Query* query, List* groups) {
+  if (IsA(node, Aggref) || IsA(node, Query) || list_member(groups, node)) {
+    return false;
+  }
+  if (const auto* column = reinterpret_cast<Var*>(node); IsA(node, Var)) {
+    return column->varlevelsup == 0 && !IsGroupedByPrimaryKey(query, column->varno, groups);
+  }
+  return AnyChild(node, 0,
+                  [&](Node* child, int) { return HasUngroupedColumn(child, query, groups); });
 }
 
 // A join's merged column also matches its definition, but not once that is split or guarded.
 bool MatchesGroupBy(Query* query) {
-  return query->groupClause == NIL || query->constraintDeps != NIL ||
-         !HasUngroupedColumn(AsNode(list_make2(query->targetList, query->havingQual)),
+  return query->groupClause == NIL ||
+         !HasUngroupedColumn(AsNode(list_make2(query->targetList, query->havingQual)), query,
                              get_sortgrouplist_exprs(query->groupClause, query->targetList));
 }
 
@@ -188,18 +201,6 @@ bool Ships(Node* node) {
          !AnyChild(node, 0, [](Node* child, int) { return !Ships(child); });
 }
 
-// Of a parameterized output: whether it could fail for an outer row that has no inner one.
-bool MayRaiseEarly(Node* output, const Shipment& shipment) {
-  return AnyInTree(output, 0, [&](Node* node, int) {
-    if (!IsA(node, Param) || castNode(Param, node)->paramkind != PARAM_EXTERN) {
-      return false;
-    }
-    const int number = castNode(Param, node)->paramid;
-    Node* value = AsNode(list_nth(shipment.parameters, number - 1));
-    return MayRejectRow(bms_is_member(number, shipment.guarded) ? WithoutGuards(value) : value);
-  });
-}
-
 // The planner turns COLLATE into a relabeling, which prints as a mere cast.
 bool HidesCollation(Node* node) {
   if (!IsA(node, RelabelType)) {
@@ -229,9 +230,8 @@ bool MayReadSettings(Node* node) {
 // Of a tree that was parameterized into `shipment`.
 bool RunsAtServer(Node* tree, const Shipment& shipment) {
   return Ships(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
-           return HidesCollation(part) ||
-                  (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
-                  (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment));
+           return HidesCollation(part) || IsParameter(part, PARAM_EXEC) ||
+                  (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part));
          });
 }
 
@@ -279,15 +279,14 @@ bool Shipment::IsValue(void* expression, int depth) const {
 }
 
 bool Shipment::Accepts(void* node) const {
-  Shipment trial = {relation, NIL, has_settings, key_uses};
+  Shipment trial = {relation, NIL, has_settings, initplan_results, key_uses};
   return IsSimpleComparison(AsNode(node)) || RunsAtServer(Parameterize(node, trial), trial);
 }
 
 bool Shipment::AcceptsOutput(void* expression, bool sorted) const {
-  Shipment trial = {relation, NIL, has_settings};
+  Shipment trial = {relation, NIL, has_settings, initplan_results};
   Node* copy = Parameterize(expression, trial);
-  return ((!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial)) &&
-         !MayRaiseEarly(copy, trial);
+  return (!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial);
 }
 
 }  // namespace pgquorum::sharding

@@ -14,6 +14,7 @@ struct Shipment {
   Index relation = 0;
   List* parameters = NIL;     // the expressions of $1, $2, …
   bool has_settings = false;  // the server has the session's, as a standby does and no group
+  const List* initplan_results = NIL;  // the ids of the PARAM_EXEC that run a subquery when read
   KeyUses* key_uses = nullptr;
   Bitmapset* guarded = nullptr;  // the numbers of the parameters that Guarded() has changed
 

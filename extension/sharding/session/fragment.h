@@ -20,6 +20,7 @@ struct Fragment {
   bool writes = false;
   bool counts_rows = false;
   List* ordinary_tables = NIL;  // the OIDs that `sql` may name; the server has the user's types
+  List* deferred_errors = NIL;  // of parameters; see plan/deferred_errors.h
 
   void Write(StringInfo out) const;
 };

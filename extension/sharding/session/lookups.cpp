@@ -9,7 +9,8 @@ GroupSet QueueLookups(const List* lookups, const GroupSnapshot& snapshot) {
   GroupSet asked;
   bool full = false;
   for (Lookup* lookup : Each<Lookup>(lookups)) {
-    lookup->sent = !full;
+    // A failed request would not tell whose error is due.
+    lookup->sent = !full && lookup->fragment.deferred_errors == NIL;
     for (const int group : lookup->placement.groups) {
       lookup->sent = lookup->sent && At(group).Supports(GroupLevel::kOperations);
     }

@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
 from pgquorum_tap import main
-from pgquorum_tap.tenants import EVENTS, logging_groups, rows_sent, tickets
+from pgquorum_tap.tenants import EVENTS, logging_groups, rows_sent, same_error, tickets
 
 OBJECTS = """
 CREATE FUNCTION given(text) RETURNS boolean STABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1) > 0; END';
 CREATE FUNCTION number(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+CREATE FUNCTION allowed(text) RETURNS boolean STABLE LANGUAGE sql AS 'SELECT count(*) * length($1) > 0 FROM notes';
 CREATE VIEW later WITH (security_barrier) AS SELECT * FROM tickets WHERE id > 1;"""
 
 
@@ -100,6 +101,47 @@ def any_test_guards_all_that_it_skips(test, cluster):
         SELECT (SELECT count(*) FROM notes WHERE id < 0 AND (10 / v::int > 1 OR id = number(v))) FROM unnest('{0}'::text[]) v""")
 
 
+def a_bad_value_fails_only_if_a_row_needs_it(test, cluster):
+    """Each statement needs $1 unless $2 is empty."""
+    twins = tickets(cluster, "deferrer", OBJECTS)
+    for query in ("UPDATE tickets SET votes = number($1) WHERE allowed($2) AND id = 1",
+                  "UPDATE tickets SET votes = number($1) WHERE tenant = 1 AND id = length($2) RETURNING *",
+                  "SELECT sum(id * number($1)) FROM tickets WHERE allowed($2)",
+                  "SELECT CASE WHEN given($2) THEN max(id + number($1)) END FROM notes WHERE tenant = length($2)",
+                  "SELECT id FROM tickets WHERE tenant = 1 AND (id > length($2) OR id * number($1) > id) FOR UPDATE",
+                  "SELECT (SELECT count(*) FROM notes WHERE v = '' OR id * number($1) > id) FROM unnest(ARRAY['', $2]) v",
+                  "SELECT (SELECT max(id + number(v)) FROM tickets WHERE tenant = n)"
+                  " FROM (VALUES (1, '1'), (length($2), $1)) o(n, v)",
+                  "SELECT count(*) FROM tickets WHERE tenant = 1 AND ((SELECT NOT given($2)) OR id > (SELECT number($1)))",
+                  "SELECT id FROM tickets WHERE (SELECT NOT given($2)) OR tenant = (SELECT number($1))",
+                  "SELECT id FROM tickets WHERE CASE WHEN id = length($2) THEN tenant > (SELECT number($1)) END",
+                  "SELECT (SELECT count(*) FROM tickets WHERE (SELECT given($2)) AND tenant = v::int) FROM unnest(ARRAY[$1]) v"):
+        for mode in ("custom", "generic"):
+            twins.script(f"SET plan_cache_mode = force_{mode}_plan; DEALLOCATE ALL; PREPARE q (text, text) AS {query}")
+            for arguments in ("('x', '')", "('3', 'y')", "('x', 'y') -- 22P02"):
+                twins.script(f"EXECUTE /* {mode}: {query} */ q {arguments}")
+
+
+def a_deferred_error_is_raised_as_it_was(test, cluster):
+    twins = tickets(cluster, "reporter", OBJECTS + """
+        CREATE FUNCTION refuse(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RAISE USING DETAIL = $1; END';""")
+    same_error(twins, "SELECT max(refuse('first')) FILTER (WHERE id < 0), max(refuse('second')) FROM tickets", "P0001")
+    assert "refuse(text)" in twins.spread.error.diag.context
+    same_error(twins, "SELECT (SELECT max(id + refuse(n::text)) FROM tickets WHERE tenant = n) FROM generate_series(-3, 1) n",
+               "P0001")
+    twins.script("SELECT count(*) FROM tickets WHERE tenant = 77 AND votes > number('x') -- 22P02")  # in an estimate
+
+
+def a_bad_outer_row_does_not_end_a_parallel_plan(test, cluster):
+    twins = tickets(cluster, "gatherer", OBJECTS + """
+        CREATE TABLE staged AS SELECT n, CASE WHEN n < 7 THEN '1' ELSE 'x' END v FROM generate_series(1, 9000) n;
+        ALTER FUNCTION number PARALLEL SAFE; ANALYZE staged;""")
+    twins.script("SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0; SET min_parallel_table_scan_size = 0")
+    query = "SELECT (SELECT max(id + number(v)) FROM tickets WHERE tenant = n) FROM staged WHERE n < 9"
+    assert "Gather" in str(twins.spread(f"EXPLAIN {query}"))
+    twins.script(query)
+
+
 def groups_and_windows_are_computed_whatever_uses_them(test, cluster):
     tickets(cluster, "grouper", OBJECTS).script("""
         SELECT count(*) FROM notes WHERE tenant = 1
@@ -108,6 +150,8 @@ def groups_and_windows_are_computed_whatever_uses_them(test, cluster):
         SELECT coalesce(t.id, n.id), count(*) FROM tickets t FULL JOIN notes n USING (tenant, id) GROUP BY id
         SELECT count(*) FROM tickets t FULL JOIN notes n USING (tenant, id)
           GROUP BY tenant, id % number('3') HAVING 1 = 0 OR coalesce(t.id, n.id) % number('3') > 0
+        SELECT t.title FROM tickets t FULL JOIN notes n USING (tenant, id)
+          GROUP BY t.tenant, t.id, id % number('3') HAVING 1 = 0 OR coalesce(t.id, n.id) % number('3') > 0
         SELECT (SELECT n + 1 > 0 OR ntile(greatest(extract(day FROM d)::int, 0)) OVER () > 0
           FROM tickets WHERE tenant = 1 AND id = 1) FROM (VALUES (1, now()), (2, now())) o (n, d)""")
 
@@ -168,5 +212,6 @@ def only_the_error_of_a_key_is_held_back(test, cluster):
 
 main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips, a_key_counts_if_any_use_of_it_does,
      a_skipped_key_leaves_the_transaction_as_it_was, only_the_error_of_a_key_is_held_back, guards_cost_no_index_and_no_pushdown,
-     groups_and_windows_are_computed_whatever_uses_them,
+     groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
+     a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
