@@ -151,9 +151,9 @@ void StandbyCursor::Run(const Fragment& fragment, Oid table, int nodes, Snapshot
             ++standbys_;
           } else {
             helper->link.Disconnect();
-            helper->since_failure.Start();
             batches_.Truncate(before);
             RunHere(range(number), snapshot);
+            helper->since_failure.Start();  // only now is it clear that the query was not at fault
           }
         }
       },

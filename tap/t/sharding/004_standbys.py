@@ -36,7 +36,11 @@ def the_hint_and_the_setting_split_aggregates(test, cluster):
     await_standbys(session, "SELECT count(*) FROM facts", 1)
     for source in ("scratch", "secret", "facts WHERE id = 5", "facts WHERE random() < 2", "kinds LEFT JOIN facts USING (kind)"):
         assert not session.scans(f"SELECT count(*) FROM {source}"), source
-    session.fails("SELECT sum(1 / (60000 - id)) FROM facts", "22012")
+
+    def standbys_after_an_error():
+        session.fails("SELECT sum(1 / (60000 - id)) FROM facts", "22012")
+        return session.scans("SELECT /*+ PARALLEL(4) */ count(*) FROM facts")[0]["Standbys"]
+    wait_for(lambda: standbys_after_an_error() == 2, "no standby is shunned for a query's own error")
     assert session("BEGIN; DELETE FROM facts WHERE id > 59000; SELECT count(*) FROM facts") == [(59000,)]
     session("ROLLBACK")
 
