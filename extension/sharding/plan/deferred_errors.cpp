@@ -16,7 +16,7 @@ const char* Marker(int parameter) {
 
 }  // namespace
 
-// A function may raise any code. Holding one back is safe: it is raised if the value is needed.
+// A function may invent codes. Holding those back is safe: they are raised if the value is needed.
 bool IsErrorOfValue(const ErrorData* error) {
   static constexpr auto kOfServer =
       std::to_array<std::string_view>({"08", "0A", "25", "40", "53", "54", "55", "57", "58", "XX"});

@@ -71,6 +71,10 @@ Node* Guarded(Node* value, const List* guards) {
   return tested == NIL ? value : AsNode(NullUnless(make_ands_explicit(tested), AsExpr(value)));
 }
 
+Node* WithoutGuards(Node* guarded) {
+  return AsNode(linitial_node(CaseWhen, castNode(CaseExpr, guarded)->args)->result);
+}
+
 void KeyUses::Add(const List* guards, bool conditional) {
   List* tested = GuardsFor(key_, guards);
   conditions_ = list_append_unique(conditions_, make_ands_explicit(tested));

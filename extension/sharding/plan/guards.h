@@ -15,6 +15,7 @@ Expr* NullUnless(Expr* condition, Expr* value);
 // `guards` are tests without columns, in the order of evaluation. If one is false, the value has no
 // effect on the result.
 Node* Guarded(Node* value, const List* guards);
+Node* WithoutGuards(Node* guarded);
 
 // Where a fragment uses its key, if that can fail. If no use has an effect, any chunk gives the
 // same result.

@@ -66,6 +66,21 @@ Node* ParameterFor(Shipment& shipment, Node* bare, const List* guards) {
   return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
 }
 
+// If the hoisted `condition` compares a column with a parameter.
+void NoteScanKey(Shipment& shipment, Node* condition) {
+  const List* operands = IsA(condition, OpExpr) ? castNode(OpExpr, condition)->args
+                         : IsA(condition, ScalarArrayOpExpr)
+                             ? castNode(ScalarArrayOpExpr, condition)->args
+                             : NIL;
+  for (int side = 0; list_length(operands) == 2 && side < 2; ++side) {
+    Node* column = strip_implicit_coercions(AsNode(list_nth(operands, side)));
+    Node* value = strip_implicit_coercions(AsNode(list_nth(operands, 1 - side)));
+    if (IsA(column, Var) && IsParameter(value, PARAM_EXTERN)) {
+      shipment.scan_keys = lappend_int(shipment.scan_keys, castNode(Param, value)->paramid);
+    }
+  }
+}
+
 // The operands without columns, in the order of evaluation: those that cannot fail come first.
 List* TestsAmong(const Shipment& shipment, const List* operands, int depth) {
   List* safe = NIL;
@@ -82,23 +97,27 @@ List* TestsAmong(const Shipment& shipment, const List* operands, int depth) {
 // An AND or OR.
 struct Junction {
   List* operands;
-  BoolTestType undecided;  // holds for an operand after which the others still matter
+  BoolTestType undecided;   // holds for an operand after which the others still matter
+  bool is_certain = false;  // PostgreSQL too evaluates its tests before it reads a row
 };
 
 struct HoistContext {
   bool conditional = false;  // in a branch of CASE or COALESCE
-  bool untested = false;     // beside a test without columns that needs a subquery
+  bool untested = false;     // behind a test of an outer row that only the group may evaluate
+  bool gated = false;        // beside a test without columns that runs a subquery
   List* guards = NIL;
   const HoistContext* of_rows = nullptr;  // for aggregates and `groups`
   const List* groups = NIL;
   const HoistContext* of_outputs = nullptr;  // for window functions
 
   HoistContext WithRows(const HoistContext* rows, const List* grouped_by) const {
-    return {conditional, untested, guards, rows, grouped_by};
+    return {conditional, untested, gated, guards, rows, grouped_by};
   }
 
-  void AddGuard(Node* test, const Junction& junction, int depth) {
-    if (conditional) {
+  void AddGuard(const Shipment& shipment, Node* test, const Junction& junction, int depth) {
+    if (conditional ||
+        (!junction.is_certain && MayRejectRow(test) && !ReadsInitplan(shipment, test))) {
+      untested = true;
       return;
     }
     BooleanTest* guard = makeNode(BooleanTest);
@@ -118,14 +137,17 @@ List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
   List* hoisted = NIL;
   for (Node* test : Each(tests)) {
     hoisted = lappend(hoisted, Hoist(shipment, test, depth, context));
-    context.AddGuard(test, junction, depth);
+    context.AddGuard(shipment, test, junction, depth);
   }
   const List* others = list_difference_ptr(junction.operands, tests);
   for (Node* operand : Each(others)) {
-    context.untested |= !contain_vars_of_level(operand, 0) && checkExprHasSubLink(operand);
+    context.gated |= !contain_vars_of_level(operand, 0) && checkExprHasSubLink(operand);
   }
   for (Node* operand : Each(others)) {
     hoisted = lappend(hoisted, Hoist(shipment, operand, depth, context));
+    if (junction.is_certain && !context.gated) {
+      NoteScanKey(shipment, AsNode(llast(hoisted)));
+    }
   }
   return hoisted;
 }
@@ -154,8 +176,8 @@ Node* HoistJunction(Shipment& shipment, const BoolExpr* node, int depth, HoistCo
 // The tests of WHERE guard all that is computed for the query's rows.
 Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext& outer) {
   HoistContext rows = outer.WithRows(nullptr, NIL);
-  List* where =
-      HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE}, depth + 1, rows);
+  List* where = HoistOperands(shipment, {Conjuncts(query->jointree->quals), IS_TRUE, depth < 0},
+                              depth + 1, rows);
   Node* from = Hoist(shipment, AsNode(query->jointree->fromlist), depth + 1, rows);
   const HoistContext outputs =
       rows.WithRows(&rows, get_sortgrouplist_exprs(query->groupClause, query->targetList));
@@ -193,9 +215,10 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     if (context.of_outputs != nullptr && IsA(node, WindowFunc)) {
       return Hoist(shipment, node, depth, *context.of_outputs);
     }
+    const bool stays =
+        context.conditional || (context.untested && DependsOnRow(node) && MayRaise(node));
     if (IsKey(shipment.key_uses, node, depth)) {
-      shipment.key_uses->Add(context.guards,
-                             context.conditional || (context.untested && DependsOnRow(node)));
+      shipment.key_uses->Add(context.guards, stays || (context.gated && MayRejectRow(node)));
     }
     if (IsA(node, Query)) {
       return HoistQuery(shipment, castNode(Query, node), depth, context);
@@ -204,7 +227,7 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
       return HoistJunction(shipment, castNode(BoolExpr, node), depth, context);
     }
     const bool branches = !context.conditional && (IsA(node, CaseExpr) || IsA(node, CoalesceExpr));
-    if ((branches || IsWorthHoisting(node, context.conditional)) && shipment.IsValue(node, depth) &&
+    if (((branches && !stays) || IsWorthHoisting(node, stays)) && shipment.IsValue(node, depth) &&
         !(context.conditional && ReadsInitplan(shipment, node))) {
       return ParameterFor(shipment, AtTopLevel(node, depth), context.guards);
     }
@@ -228,9 +251,10 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
 
 Node* Parameterize(void* node, Shipment& shipment) {
   HoistContext context;
-  Node* copy = IsA(node, List)
-                   ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE}, 0, context))
-                   : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
+  Node* copy =
+      IsA(node, List)
+          ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE, true}, 0, context))
+          : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
   AnyInTree(copy, 0, SpellOut);
   return copy;
 }

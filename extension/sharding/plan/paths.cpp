@@ -172,6 +172,7 @@ Plan* PlanTableScan(PlannerInfo* root, RelOptInfo* rel, CustomPath* path, List* 
     AddScanClauses(root, rel, table, shipment, plan);
   }
   plan.parameters = shipment.parameters;
+  plan.scan_keys = shipment.scan_keys;
   table_close(relation, NoLock);
   CustomScan* node = plan.ToNode(targets, local);
   node->scan.scanrelid = rel->relid;

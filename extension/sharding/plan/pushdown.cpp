@@ -294,6 +294,7 @@ void InstallSplit(Query* query, const Split& split, ScanPlan plan, double rows) 
   }
   plan.sql = PrintQuery(printed, shipment);
   plan.parameters = shipment.parameters;
+  plan.scan_keys = shipment.scan_keys;
   plan.route = uses.GuardedRoute();
   plan.spec.may_raise =
       !AnyInTree(plan.parameters, 0, [](Node* node, int) { return IsA(node, Var); }) ||

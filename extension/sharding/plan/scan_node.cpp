@@ -411,6 +411,7 @@ ScanPlan ScanPlan::From(const CustomScan* node) {
           part(2),
           part(3),
           strVal(lfourth(node->custom_private)),
+          static_cast<List*>(list_nth(node->custom_private, 4)),
           static_cast<List*>(llast(node->custom_private))};
 }
 
@@ -423,8 +424,9 @@ CustomScan* ScanPlan::ToNode(List* targets, List* conditions) const {
   Const* bytes = makeConst(INTERNALOID, -1, InvalidOid, sizeof spec,
                            PointerGetDatum(&(*New<ScanSpec>() = spec)), false, false);
   node->custom_private =
-      list_make5(bytes, makeString(sql), columns,
-                 makeString(locking_sql != nullptr ? locking_sql : sql), parents);
+      lappend(list_make5(bytes, makeString(sql), columns,
+                         makeString(locking_sql != nullptr ? locking_sql : sql), parents),
+              scan_keys);
   node->custom_exprs = list_make4(parameters, route, inputs, recheck);
   return node;
 }

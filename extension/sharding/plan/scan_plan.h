@@ -38,7 +38,8 @@ struct ScanPlan {
   List* inputs = NIL;   // subplans
   List* recheck = NIL;  // the shipped conditions, for a row that has changed meanwhile
   char* locking_sql = nullptr;
-  List* parents = NIL;  // for PartitionUnions()
+  List* parents = NIL;    // for PartitionUnions()
+  List* scan_keys = NIL;  // of the Shipment
 
   static ScanPlan From(const CustomScan* node);
   CustomScan* ToNode(List* targets, List* conditions) const;

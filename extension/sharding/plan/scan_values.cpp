@@ -20,25 +20,28 @@ bool MayRunSubplan(Expr* value, const ExprContext* context) {
   });
 }
 
+// In each subtransaction, an SQL function is planned anew and a group needs a savepoint.
+bool IsCostlyToDefer(void* value) {
+  return DependsOnRow(value) && AnyInTree(value, 0, [](Node* node, int) {
+           return check_functions_in_node(
+               node, [](Oid function, void*) { return function >= FirstNormalObjectId; }, nullptr);
+         });
+}
+
 }  // namespace
 
 ScanValues::ScanValues(const ScanPlan& plan, PlanState* scan)
     : values_(ExecInitExprList(plan.parameters, scan)), context_(scan->ps_ExprContext) {
   for (int i = 0; i < list_length(plan.parameters); ++i) {
     void* value = list_nth(plan.parameters, i);
-    // Without its key, the scan cannot run at all.
-    if (list_member(plan.route, value) || !CanFail(value)) {
-      continue;
-    }
-    fallible_ = bms_add_member(fallible_, i);
-    // With workers no error can be deferred, and one bad outer row would end the query.
-    if (DependsOnRow(value)) {
-      scan->state->es_plannedstmt->parallelModeNeeded = false;
-    }
+    // The distribution key is needed in any case, and an index scan too would fail for its key.
+    const bool fails_at_once = list_member(plan.route, value) ||
+                               (list_member_int(plan.scan_keys, i + 1) && IsCostlyToDefer(value));
+    deferrable_ = !fails_at_once && CanFail(value) ? bms_add_member(deferrable_, i) : deferrable_;
   }
 }
 
-void ScanValues::Bind(Fragment& fragment) const {
+void ScanValues::Bind(Fragment& fragment) {
   fragment.parameters = makeParamList(list_length(values_));
   for (int i = 0; i < list_length(values_); ++i) {
     ExprState* value = list_nth_node(ExprState, values_, i);
@@ -47,12 +50,14 @@ void ScanValues::Bind(Fragment& fragment) const {
     const auto evaluate = [&] {
       parameter.value = ExecEvalExpr(value, context_, &parameter.isnull);
     };
-    if (!bms_is_member(i, fallible_) || MayRunSubplan(value->expr, context_)) {
+    if (!bms_is_member(i, deferrable_) || MayRunSubplan(value->expr, context_)) {
       evaluate();
     } else if (ErrorData* error = EvaluateAhead(evaluate)) {
       parameter.isnull = true;
       fragment.deferred_errors =
           lappend(fragment.deferred_errors, &(*New<DeferredError>() = {i + 1, value->expr, error}));
+    } else if (!DependsOnRow(value->expr)) {
+      deferrable_ = bms_del_member(deferrable_, i);  // a stable value will succeed again
     }
   }
 }

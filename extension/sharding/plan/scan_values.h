@@ -12,11 +12,11 @@ class ScanValues {
   ScanValues(const ScanPlan& plan, PlanState* scan);
 
   // Sets its parameters and deferred errors, in the current memory context.
-  void Bind(Fragment& fragment) const;
+  void Bind(Fragment& fragment);
 
  private:
   List* values_ = NIL;
-  Bitmapset* fallible_ = nullptr;
+  Bitmapset* deferrable_ = nullptr;  // those that are computed in a subtransaction
   ExprContext* context_ = nullptr;
 };
 

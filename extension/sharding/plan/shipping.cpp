@@ -5,6 +5,7 @@
 #include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/parameters.h"
+#include "extension/sharding/plan/surplus_rows.h"
 #include "extension/sharding/plan/text_search.h"
 #include "extension/sharding/plan/using_joins.h"
 
@@ -201,6 +202,18 @@ bool Ships(Node* node) {
          !AnyChild(node, 0, [](Node* child, int) { return !Ships(child); });
 }
 
+// Of a parameterized output: whether it could fail for an outer row that has no inner one.
+bool MayRaiseEarly(Node* output, const Shipment& shipment) {
+  return AnyInTree(output, 0, [&](Node* node, int) {
+    if (!IsParameter(node, PARAM_EXTERN)) {
+      return false;
+    }
+    const int number = castNode(Param, node)->paramid;
+    Node* value = AsNode(list_nth(shipment.parameters, number - 1));
+    return MayRejectRow(bms_is_member(number, shipment.guarded) ? WithoutGuards(value) : value);
+  });
+}
+
 // The planner turns COLLATE into a relabeling, which prints as a mere cast.
 bool HidesCollation(Node* node) {
   if (!IsA(node, RelabelType)) {
@@ -231,7 +244,8 @@ bool MayReadSettings(Node* node) {
 bool RunsAtServer(Node* tree, const Shipment& shipment) {
   return Ships(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
            return HidesCollation(part) || IsParameter(part, PARAM_EXEC) ||
-                  (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part));
+                  (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
+                  (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment));
          });
 }
 
@@ -286,7 +300,8 @@ bool Shipment::Accepts(void* node) const {
 bool Shipment::AcceptsOutput(void* expression, bool sorted) const {
   Shipment trial = {relation, NIL, has_settings, initplan_results};
   Node* copy = Parameterize(expression, trial);
-  return (!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial);
+  return ((!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial)) &&
+         !MayRaiseEarly(copy, trial);
 }
 
 }  // namespace pgquorum::sharding

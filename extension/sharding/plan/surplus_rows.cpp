@@ -1,11 +1,13 @@
 #include "extension/sharding/plan/surplus_rows.h"
 
+#include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/lookup_node.h"
 #include "extension/sharding/plan/scan_node.h"
 #include "extension/sharding/plan/scan_plan.h"
 
 extern "C" {
 #include "optimizer/optimizer.h"
+#include "parser/parse_coerce.h"
 #include "utils/fmgroids.h"
 }
 
@@ -34,6 +36,35 @@ bool IsSimpleAggregate(const Aggref* call) {
       call->aggfnoid < FirstGenbkiObjectId ? get_func_name(call->aggfnoid) : "";
   return name == "sum" || name == "avg" ? call->aggtype == INT8OID || call->aggtype == NUMERICOID
                                         : std::ranges::find(kNames, name) != kNames.end();
+}
+
+// Arithmetic with constant divisors, casts of numbers, the commonest functions of text, and
+// whatever is computed from times.
+bool CanOnlyOverflow(Node* call) {
+  static constexpr auto kOfText =
+      std::to_array<Oid>({F_BTRIM_TEXT, F_LOWER_TEXT, F_UPPER_TEXT, F_CONCAT});
+  const auto* function = reinterpret_cast<FuncExpr*>(call);
+  const auto* operation = reinterpret_cast<OpExpr*>(call);
+  bool takes_numbers = false;
+  if (IsA(call, OpExpr) && operation->opno < FirstGenbkiObjectId) {
+    const char* signs = IsA(llast(operation->args), Const) ? "+-*/%" : "+-*";
+    takes_numbers = strpbrk(get_opname(operation->opno), signs) != nullptr;
+  } else if (IsA(call, FuncExpr) && std::ranges::find(kOfText, function->funcid) != kOfText.end()) {
+    return true;
+  } else if (IsA(call, FuncExpr) && function->funcid < FirstGenbkiObjectId) {
+    takes_numbers = function->funcformat == COERCE_EXPLICIT_CAST ||
+                    function->funcformat == COERCE_IMPLICIT_CAST;
+  } else {
+    return false;
+  }
+  for (Node* operand : Each(OperandsOf(call))) {
+    const TYPCATEGORY category = TypeCategory(exprType(operand));
+    if (DependsOnRow(operand) && category != TYPCATEGORY_DATETIME &&
+        category != TYPCATEGORY_TIMESPAN && !(takes_numbers && category == TYPCATEGORY_NUMERIC)) {
+      return false;
+    }
+  }
+  return true;
 }
 
 bool JoinAllowsSurplusRows(Plan* join, List* clauses, bool anew) {
@@ -109,6 +140,12 @@ bool NodeMayRaise(Node* node, int /*depth*/) {
     default:
       return true;
   }
+}
+
+bool MayRejectRow(void* tree) {
+  return DependsOnRow(tree) && AnyInTree(tree, 0, [](Node* node, int depth) {
+           return NodeMayRaise(node, depth) && !CanOnlyOverflow(node);
+         });
 }
 
 bool MayRaise(void* tree) {

@@ -15,6 +15,8 @@ bool DependsOnRow(void* expression);
 bool HasParameter(void* expression);
 // Of a query or expression: whether it may fail for some rows, or is volatile.
 bool MayRaise(void* tree);
+// Whether it depends on a row, and may fail other than by a result out of its type's range.
+bool MayRejectRow(void* tree);
 // Of one node, apart from its arguments.
 bool NodeMayRaise(Node* node, int depth);
 // Whether nobody can tell that more of its rows are read. `anew`: or that it runs more often.

@@ -294,9 +294,12 @@ void Participant::CommitSubtransaction() {
   queue_level_ = Min(queue_level_, level - 1);
   if (depth_ >= level) {
     depth_ = level - 1;
+    // Any allocation would keep the subtransaction's memory until the transaction ends.
+    std::array<char, 32> release = {};
+    snprintf(release.data(), release.size(), "RELEASE s%d", level);
     // No interrupt may come between the groups: some would keep what the others roll back.
     HOLD_INTERRUPTS();
-    link_.Run(psprintf("RELEASE s%d", level), kRollbackMs);
+    link_.Run(release.data(), kRollbackMs);
     RESUME_INTERRUPTS();
   }
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
 from pgquorum_tap import main
+from pgquorum_tap.sharding import AdminSession
 from pgquorum_tap.tenants import EVENTS, logging_groups, rows_sent, same_error, tickets
 
 OBJECTS = """
@@ -110,10 +111,11 @@ def a_bad_value_fails_only_if_a_row_needs_it(test, cluster):
                   "SELECT CASE WHEN given($2) THEN max(id + number($1)) END FROM notes WHERE tenant = length($2)",
                   "SELECT id FROM tickets WHERE tenant = 1 AND (id > length($2) OR id * number($1) > id) FOR UPDATE",
                   "SELECT (SELECT count(*) FROM notes WHERE v = '' OR id * number($1) > id) FROM unnest(ARRAY['', $2]) v",
-                  "SELECT (SELECT max(id + number(v)) FROM tickets WHERE tenant = n)"
+                  "SELECT (SELECT count(*) FROM tickets WHERE tenant = n AND (id < 0 OR votes > number(v)))"
                   " FROM (VALUES (1, '1'), (length($2), $1)) o(n, v)",
                   "SELECT count(*) FROM tickets WHERE tenant = 1 AND ((SELECT NOT given($2)) OR id > (SELECT number($1)))",
                   "SELECT id FROM tickets WHERE (SELECT NOT given($2)) OR tenant = (SELECT number($1))",
+                  "SELECT id FROM tickets WHERE ascii((SELECT $2)) = 0 OR tenant = (SELECT number($1))",
                   "SELECT id FROM tickets WHERE CASE WHEN id = length($2) THEN tenant > (SELECT number($1)) END",
                   "SELECT (SELECT count(*) FROM tickets WHERE (SELECT given($2)) AND tenant = v::int) FROM unnest(ARRAY[$1]) v"):
         for mode in ("custom", "generic"):
@@ -127,9 +129,26 @@ def a_deferred_error_is_raised_as_it_was(test, cluster):
         CREATE FUNCTION refuse(text) RETURNS integer STABLE LANGUAGE plpgsql AS 'BEGIN RAISE USING DETAIL = $1; END';""")
     same_error(twins, "SELECT max(refuse('first')) FILTER (WHERE id < 0), max(refuse('second')) FROM tickets", "P0001")
     assert "refuse(text)" in twins.spread.error.diag.context
-    same_error(twins, "SELECT (SELECT max(id + refuse(n::text)) FROM tickets WHERE tenant = n) FROM generate_series(-3, 1) n",
-               "P0001")
+    same_error(twins, "SELECT (SELECT count(*) FROM tickets WHERE tenant = n AND id + refuse(n::text) > 0)"
+                      " FROM generate_series(-3, 1) n", "P0001")
     twins.script("SELECT count(*) FROM tickets WHERE tenant = 77 AND votes > number('x') -- 22P02")  # in an estimate
+
+
+def deferring_costs_little_for_each_outer_row(test, cluster):
+    twins = tickets(cluster, "repeater", OBJECTS)
+    AdminSession(cluster)("GRANT pg_read_all_stats TO repeater")
+    query = "SELECT (SELECT count(*) FROM tickets WHERE tenant = 1 AND {}) FROM generate_series(1, 50) n"
+
+    def savepoints():
+        return sum(group.log_since("node1").count("SAVEPOINT") for group in cluster.groups.values())
+    before = savepoints()
+    twins.script(query.format("id = number(allowed(n::text)::int::text)"))
+    twins.script(query.format("id = n AND (votes > 1 OR allowed('x'))"))
+    assert savepoints() - before < 10
+    twins.script(f"BEGIN; {query.format('(votes > 1 OR allowed(n::text))')}")
+    assert savepoints() - before >= 50
+    twins.script("SELECT count(*) FROM pg_backend_memory_contexts WHERE name = 'CurTransactionContext'")
+    twins.script("COMMIT")
 
 
 def a_bad_outer_row_does_not_end_a_parallel_plan(test, cluster):
@@ -214,4 +233,5 @@ main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips,
      a_skipped_key_leaves_the_transaction_as_it_was, only_the_error_of_a_key_is_held_back, guards_cost_no_index_and_no_pushdown,
      groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
      a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
+     deferring_costs_little_for_each_outer_row,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
