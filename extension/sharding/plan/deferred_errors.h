@@ -28,7 +28,7 @@ ErrorData* EvaluateAhead(F evaluate) {
 
 struct DeferredError {
   int parameter;
-  Expr* value;
+  Node* value;
   ErrorData* error;
 };
 

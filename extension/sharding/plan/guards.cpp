@@ -75,6 +75,14 @@ Node* WithoutGuards(Node* guarded) {
   return AsNode(linitial_node(CaseWhen, castNode(CaseExpr, guarded)->args)->result);
 }
 
+List* GuardsOf(Node* value) {
+  const auto* choice = reinterpret_cast<CaseExpr*>(value);
+  const bool guarded = IsA(value, CaseExpr) && choice->arg == nullptr &&
+                       list_length(choice->args) == 1 && IsA(choice->defresult, Const) &&
+                       castNode(Const, choice->defresult)->constisnull;
+  return guarded ? make_ands_implicit(linitial_node(CaseWhen, choice->args)->expr) : NIL;
+}
+
 void KeyUses::Add(const List* guards, bool conditional) {
   List* tested = GuardsFor(key_, guards);
   conditions_ = list_append_unique(conditions_, make_ands_explicit(tested));
@@ -83,9 +91,6 @@ void KeyUses::Add(const List* guards, bool conditional) {
 }
 
 List* KeyUses::GuardedRoute() const {
-  if (IsUndecided()) {
-    return NIL;
-  }
   return certain_ || conditions_ == NIL
              ? route_
              : list_make1(NullUnless(make_orclause(conditions_), AsExpr(key_)));

@@ -16,6 +16,8 @@ Expr* NullUnless(Expr* condition, Expr* value);
 // effect on the result.
 Node* Guarded(Node* value, const List* guards);
 Node* WithoutGuards(Node* guarded);
+// Of any expression that has the form of a guarded value.
+List* GuardsOf(Node* value);
 
 // Where a fragment uses its key, if that can fail. If no use has an effect, any chunk gives the
 // same result.
@@ -29,7 +31,6 @@ class KeyUses {
   void Add(const List* guards, bool conditional);
   // Whether only the group could tell if the key is needed.
   bool IsUndecided() const { return conditional_ && !certain_; }
-  // None if it is undecided.
   List* GuardedRoute() const;
 
  private:

@@ -7,6 +7,8 @@
 extern "C" {
 #include "optimizer/optimizer.h"
 #include "rewrite/rewriteManip.h"
+#include "utils/catcache.h"
+#include "utils/syscache.h"
 }
 
 namespace pgquorum::sharding {
@@ -66,17 +68,24 @@ Node* ParameterFor(Shipment& shipment, Node* bare, const List* guards) {
   return AsNode(makeNullConst(parameter->paramtype, -1, parameter->paramcollid));
 }
 
-// If the hoisted `condition` compares a column with a parameter.
-void NoteScanKey(Shipment& shipment, Node* condition) {
-  const List* operands = IsA(condition, OpExpr) ? castNode(OpExpr, condition)->args
-                         : IsA(condition, ScalarArrayOpExpr)
-                             ? castNode(ScalarArrayOpExpr, condition)->args
-                             : NIL;
-  for (int side = 0; list_length(operands) == 2 && side < 2; ++side) {
-    Node* column = strip_implicit_coercions(AsNode(list_nth(operands, side)));
-    Node* value = strip_implicit_coercions(AsNode(list_nth(operands, 1 - side)));
-    if (IsA(column, Var) && IsParameter(value, PARAM_EXTERN)) {
-      shipment.scan_keys = lappend_int(shipment.scan_keys, castNode(Param, value)->paramid);
+bool IsIndexable(Oid operation) {
+  CatCList* families = SearchSysCacheList1(AMOPOPID, ObjectIdGetDatum(operation));
+  const bool any = families->n_members > 0;
+  ReleaseSysCacheList(families);
+  return any;
+}
+
+// Of a hoisted comparison, an OpExpr or a ScalarArrayOpExpr.
+template <typename Call>
+void NoteScanKey(Shipment& shipment, const Call* call) {
+  for (Node* operand : Each(call->args)) {
+    Node* value = strip_implicit_coercions(operand);
+    if (!IsParameter(value, PARAM_EXTERN)) {
+      continue;
+    }
+    const int number = castNode(Param, value)->paramid;
+    if (!IsLeaf(AsNode(list_nth(shipment.parameters, number - 1))) && IsIndexable(call->opno)) {
+      shipment.scan_keys = lappend_int(shipment.scan_keys, number);
     }
   }
 }
@@ -104,14 +113,13 @@ struct Junction {
 struct HoistContext {
   bool conditional = false;  // in a branch of CASE or COALESCE
   bool untested = false;     // behind a test of an outer row that only the group may evaluate
-  bool gated = false;        // beside a test without columns that runs a subquery
   List* guards = NIL;
   const HoistContext* of_rows = nullptr;  // for aggregates and `groups`
   const List* groups = NIL;
   const HoistContext* of_outputs = nullptr;  // for window functions
 
   HoistContext WithRows(const HoistContext* rows, const List* grouped_by) const {
-    return {conditional, untested, gated, guards, rows, grouped_by};
+    return {conditional, untested, guards, rows, grouped_by};
   }
 
   void AddGuard(const Shipment& shipment, Node* test, const Junction& junction, int depth) {
@@ -139,14 +147,12 @@ List* HoistOperands(Shipment& shipment, const Junction& junction, int depth,
     hoisted = lappend(hoisted, Hoist(shipment, test, depth, context));
     context.AddGuard(shipment, test, junction, depth);
   }
-  const List* others = list_difference_ptr(junction.operands, tests);
-  for (Node* operand : Each(others)) {
-    context.gated |= !contain_vars_of_level(operand, 0) && checkExprHasSubLink(operand);
-  }
-  for (Node* operand : Each(others)) {
+  for (Node* operand : Each(list_difference_ptr(junction.operands, tests))) {
     hoisted = lappend(hoisted, Hoist(shipment, operand, depth, context));
-    if (junction.is_certain && !context.gated) {
-      NoteScanKey(shipment, AsNode(llast(hoisted)));
+    if (junction.is_certain && IsA(llast(hoisted), OpExpr)) {
+      NoteScanKey(shipment, llast_node(OpExpr, hoisted));
+    } else if (junction.is_certain && IsA(llast(hoisted), ScalarArrayOpExpr)) {
+      NoteScanKey(shipment, llast_node(ScalarArrayOpExpr, hoisted));
     }
   }
   return hoisted;
@@ -201,6 +207,15 @@ Node* HoistQuery(Shipment& shipment, Query* query, int depth, const HoistContext
   });
 }
 
+// Whether every row meets this part of a CASE or COALESCE.
+bool IsEvaluatedFirst(const void* part, Node* branches) {
+  if (IsA(branches, CoalesceExpr)) {
+    return part == linitial(castNode(CoalesceExpr, branches)->args);
+  }
+  const CaseExpr* choice = castNode(CaseExpr, branches);
+  return part == choice->arg || part == linitial_node(CaseWhen, choice->args)->expr;
+}
+
 bool IsKey(const KeyUses* uses, Node* node, int depth) {
   const Node* key = uses == nullptr ? nullptr : uses->key();
   return key != nullptr && nodeTag(node) == nodeTag(key) && equal(AtTopLevel(node, depth), key);
@@ -218,7 +233,7 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     const bool stays =
         context.conditional || (context.untested && DependsOnRow(node) && MayRaise(node));
     if (IsKey(shipment.key_uses, node, depth)) {
-      shipment.key_uses->Add(context.guards, stays || (context.gated && MayRejectRow(node)));
+      shipment.key_uses->Add(context.guards, stays);
     }
     if (IsA(node, Query)) {
       return HoistQuery(shipment, castNode(Query, node), depth, context);
@@ -234,14 +249,10 @@ Node* Hoist(Shipment& shipment, Node* tree, int top_depth, const HoistContext& c
     if (!branches) {
       return nullptr;
     }
-    // Every row meets the first condition.
-    const void* first = IsA(node, CaseExpr)
-                            ? linitial_node(CaseWhen, castNode(CaseExpr, node)->args)->expr
-                            : nullptr;
     return Substitute(node, depth, [&](Node* part, int) {
       const bool frame = part == node || IsA(part, List) || IsA(part, CaseWhen);
       HoistContext branch = context;
-      branch.conditional = part != first;
+      branch.conditional = !IsEvaluatedFirst(part, node);
       return frame ? nullptr : Hoist(shipment, part, depth, branch);
     });
   });

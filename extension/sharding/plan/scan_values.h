@@ -15,9 +15,16 @@ class ScanValues {
   void Bind(Fragment& fragment);
 
  private:
-  List* values_ = NIL;
-  Bitmapset* deferrable_ = nullptr;  // those that are computed in a subtransaction
-  ExprContext* context_ = nullptr;
+  struct Term;
+  struct Guard;
+  struct Parameter;
+
+  Term* TermFor(Node* expression);
+  Guard* GuardFor(Node* test);
+
+  PlanState* scan_ = nullptr;
+  List* parameters_ = NIL;
+  List* terms_ = NIL;
 };
 
 }  // namespace pgquorum::sharding

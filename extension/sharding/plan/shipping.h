@@ -17,7 +17,7 @@ struct Shipment {
   const List* initplan_results = NIL;  // the ids of the PARAM_EXEC that run a subquery when read
   KeyUses* key_uses = nullptr;
   Bitmapset* guarded = nullptr;  // the numbers of the parameters that Guarded() has changed
-  List* scan_keys = NIL;         // and of those that an index scan could search for
+  List* scan_keys = NIL;         // and of the computed ones that an index scan could search for
 
   // For a Query, or an expression of one.
   bool Accepts(void* node) const;

@@ -2,7 +2,7 @@
 """The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
 from pgquorum_tap import main
 from pgquorum_tap.sharding import AdminSession
-from pgquorum_tap.tenants import EVENTS, logging_groups, rows_sent, same_error, tickets
+from pgquorum_tap.tenants import EVENTS, logging_groups, requests, rows_sent, same_error, tickets
 
 OBJECTS = """
 CREATE FUNCTION given(text) RETURNS boolean STABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1) > 0; END';
@@ -117,11 +117,20 @@ def a_bad_value_fails_only_if_a_row_needs_it(test, cluster):
                   "SELECT id FROM tickets WHERE (SELECT NOT given($2)) OR tenant = (SELECT number($1))",
                   "SELECT id FROM tickets WHERE ascii((SELECT $2)) = 0 OR tenant = (SELECT number($1))",
                   "SELECT id FROM tickets WHERE CASE WHEN id = length($2) THEN tenant > (SELECT number($1)) END",
-                  "SELECT (SELECT count(*) FROM tickets WHERE (SELECT given($2)) AND tenant = v::int) FROM unnest(ARRAY[$1]) v"):
+                  "SELECT id FROM tickets WHERE id > length($2) OR ((SELECT $1)::int > 1 AND id >= (SELECT 1))",
+                  "SELECT id FROM tickets WHERE id > length($2) OR id * number((SELECT $1)) > id",
+                  "SELECT (SELECT count(*) FROM notes WHERE tenant = length($2) AND id <> number(v)) FROM unnest(ARRAY[$1]) v"):
         for mode in ("custom", "generic"):
             twins.script(f"SET plan_cache_mode = force_{mode}_plan; DEALLOCATE ALL; PREPARE q (text, text) AS {query}")
             for arguments in ("('x', '')", "('3', 'y')", "('x', 'y') -- 22P02"):
                 twins.script(f"EXECUTE /* {mode}: {query} */ q {arguments}")
+
+
+def a_case_without_else_is_computed_as_a_guard(test, cluster):
+    twins = tickets(cluster, "chooser")
+    for kind in ("", "IS TRUE", "IS NOT TRUE", "IS FALSE", "IS NOT FALSE", "IS UNKNOWN", "IS NOT UNKNOWN"):
+        twins.script(f"SELECT b, (SELECT count(*) FROM tickets WHERE id = CASE WHEN b {kind} THEN 1 END)"
+                     " FROM unnest(ARRAY[true, false, NULL]) b")
 
 
 def a_deferred_error_is_raised_as_it_was(test, cluster):
@@ -145,6 +154,9 @@ def deferring_costs_little_for_each_outer_row(test, cluster):
     twins.script(query.format("id = number(allowed(n::text)::int::text)"))
     twins.script(query.format("id = n AND (votes > 1 OR allowed('x'))"))
     assert savepoints() - before < 10
+    policy = "SELECT id FROM tickets WHERE allowed('') OR id = {} OR votes = {}"
+    assert requests(cluster, twins, policy.format("(SELECT 1)", "(SELECT 2)")) <= requests(cluster, twins, policy.format(1, 2))
+    before = savepoints()
     twins.script(f"BEGIN; {query.format('(votes > 1 OR allowed(n::text))')}")
     assert savepoints() - before >= 50
     twins.script("SELECT count(*) FROM pg_backend_memory_contexts WHERE name = 'CurTransactionContext'")
@@ -181,6 +193,8 @@ def guards_cost_no_index_and_no_pushdown(test, cluster):
         SET plan_cache_mode = force_generic_plan
         PREPARE q (text) AS SELECT count(*) FROM tickets WHERE $1 = '' OR title LIKE lower(concat($1, '%'))""")
     assert "(SELECT $" not in str(twins.spread("EXPLAIN VERBOSE EXECUTE q ('x')"))
+    for condition in ("id = coalesce((SELECT 5), id)", "CASE (SELECT 1) WHEN 1 THEN id = 5 END"):
+        assert "Filter" not in twins.spread.scans(f"SELECT id FROM tickets WHERE {condition}")[0]
     for subquery in ("count(*) FROM tickets WHERE tenant = n AND (n % 2 = 0 OR opened > now() - interval '1 day')",
                      "count(*) FROM tickets WHERE tenant = n AND (n % 2 = 0 OR opened > concat('2030-1-', n)::timestamptz)",
                      "bool_or(opened > timestamptz '2030-01-01' + n * interval '1d') FROM tickets WHERE tenant = n AND n%3 > 0"):
@@ -233,5 +247,5 @@ main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips,
      a_skipped_key_leaves_the_transaction_as_it_was, only_the_error_of_a_key_is_held_back, guards_cost_no_index_and_no_pushdown,
      groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
      a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
-     deferring_costs_little_for_each_outer_row,
+     deferring_costs_little_for_each_outer_row, a_case_without_else_is_computed_as_a_guard,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
