@@ -21,9 +21,9 @@ bool MayReadGroups(Node* node, int /*depth*/) {
       nullptr);
 }
 
-// The other guards would make the value vary by row, or repeat the calls of a policy's functions,
-// or requests to the groups. Without them a parameter's error is deferred, and a key fails as it
-// does in the estimates of a custom plan on one server.
+// Not if it would make the value vary by row, or could repeat a policy's functions or requests to
+// the groups, as a route does. Then a parameter's error is deferred, and a key fails as it does in
+// the estimates of a custom plan on one server.
 bool IsWorthTesting(Node* guard, Node* value) {
   if (DependsOnRow(value) || DependsOnRow(guard)) {
     return DependsOnRow(value);

@@ -122,6 +122,7 @@ struct HoistContext {
     return {conditional, untested, guards, rows, grouped_by};
   }
 
+  // A test of a subquery's result counts even if it can fail: nothing else skips the next one.
   void AddGuard(const Shipment& shipment, Node* test, const Junction& junction, int depth) {
     if (conditional ||
         (!junction.is_certain && MayRejectRow(test) && !ReadsInitplan(shipment, test))) {

@@ -263,6 +263,13 @@ bool IsSimpleComparison(Node* node) {
   return IsKnownExpression(node) && !CallsForeignFunction(node);
 }
 
+// A group's planner would take the stable part for a constant, and compute the call at once.
+bool IsCallOnStableValue(Node* node) {
+  return (IsA(node, FuncExpr) || IsA(node, OpExpr) || IsA(node, CoerceViaIO)) &&
+         !DependsOnRow(node) && contain_mutable_functions(node) &&
+         exprCollation(node) == get_typcollation(exprType(node));
+}
+
 }  // namespace
 
 // A branch that is not taken must not raise, so there a call stays where it is.
@@ -271,7 +278,7 @@ bool IsWorthHoisting(Node* node, bool conditional) {
     return !IsSharedConfiguration(node);
   }
   return !conditional &&
-         (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) ||
+         (IsA(node, CoerceToDomain) || IsA(node, ArrayExpr) || IsCallOnStableValue(node) ||
           (IsTextSearch(node) && !IsSharedConfiguration(AsNode(linitial(OperandsOf(node))))) ||
           (IsKnownExpression(node) && CallsForeignFunction(node)));
 }

@@ -3,6 +3,7 @@
 from pgquorum_tap import main
 from pgquorum_tap.sharding import AdminSession
 from pgquorum_tap.tenants import EVENTS, logging_groups, requests, rows_sent, same_error, tickets
+from pgquorum_tap.twins import Twins
 
 OBJECTS = """
 CREATE FUNCTION given(text) RETURNS boolean STABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1) > 0; END';
@@ -107,6 +108,9 @@ def a_bad_value_fails_only_if_a_row_needs_it(test, cluster):
     twins = tickets(cluster, "deferrer", OBJECTS)
     for query in ("UPDATE tickets SET votes = number($1) WHERE allowed($2) AND id = 1",
                   "UPDATE tickets SET votes = number($1) WHERE tenant = 1 AND id = length($2) RETURNING *",
+                  "UPDATE tickets SET votes = concat($1)::int WHERE tenant = 1 AND id = length($2)",
+                  "SELECT max(CASE WHEN id = length($2) THEN (left(user, 0) || $1)::int END) FROM notes",
+                  "SELECT sum(id + x::int) FROM (SELECT id, concat($1) x FROM notes WHERE tenant = length($2)) s",
                   "SELECT sum(id * number($1)) FROM tickets WHERE allowed($2)",
                   "SELECT CASE WHEN given($2) THEN max(id + number($1)) END FROM notes WHERE tenant = length($2)",
                   "SELECT id FROM tickets WHERE tenant = 1 AND (id > length($2) OR id * number($1) > id) FOR UPDATE",
@@ -141,6 +145,19 @@ def a_deferred_error_is_raised_as_it_was(test, cluster):
     same_error(twins, "SELECT (SELECT count(*) FROM tickets WHERE tenant = n AND id + refuse(n::text) > 0)"
                       " FROM generate_series(-3, 1) n", "P0001")
     twins.script("SELECT count(*) FROM tickets WHERE tenant = 77 AND votes > number('x') -- 22P02")  # in an estimate
+
+
+def a_later_batch_can_raise_a_deferred_error(test, cluster):
+    twins = Twins(cluster, "fetcher", "CREATE TABLE wide AS SELECT n, repeat('x', 1000) filler FROM generate_series(1, 8000) n",
+                  {"wide": "n"}, chunks=4)
+    late = 0
+    for row in range(1, 9):
+        twins.script(f"BEGIN; DECLARE c CURSOR FOR SELECT * FROM wide WHERE n <> {row} OR n * concat('x')::int > n")
+        if twins.spread.outcome("FETCH c") != "22P02":
+            late += 1
+            twins.script("MOVE ALL c -- 22P02")
+        twins.script("ROLLBACK")
+    assert late > 0
 
 
 def deferring_costs_little_for_each_outer_row(test, cluster):
@@ -248,4 +265,5 @@ main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips,
      groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
      a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
      deferring_costs_little_for_each_outer_row, a_case_without_else_is_computed_as_a_guard,
+     a_later_batch_can_raise_a_deferred_error,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)

@@ -63,6 +63,7 @@ def batches_and_locks_hold(cluster):
     holder("ROLLBACK; BEGIN; SELECT FROM jobs WHERE id = 1 FOR UPDATE")
     assert other("SELECT id FROM jobs FOR UPDATE SKIP LOCKED") == [(2,)]
     holder("SELECT FROM queues FOR UPDATE; ROLLBACK")
+    holder.fails("UPDATE jobs SET tries = 1 WHERE id < 0 OR id * concat('x')::int > id", "22P02")  # a deferred error
 
 
 def upgrade_in_order(test, *names):
