@@ -1,5 +1,6 @@
 #include "extension/sharding/plan/parameters.h"
 
+#include "extension/sharding/plan/collations.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/merge.h"
 #include "extension/sharding/plan/surplus_rows.h"
@@ -61,7 +62,7 @@ Node* ParameterFor(Shipment& shipment, Node* bare, const List* guards) {
   parameter->paramtype = exprType(value);
   parameter->paramtypmod = -1;
   parameter->paramcollid = exprCollation(value);
-  if (parameter->paramcollid == get_typcollation(getBaseType(parameter->paramtype))) {
+  if (HasCollationOfType(value)) {
     return AsNode(parameter);
   }
   // Nothing can give a parameter an implicit collation, and Ships() refuses a constant.

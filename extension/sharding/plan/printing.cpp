@@ -9,7 +9,6 @@
 #include "extension/sharding/session/fragment.h"
 
 extern "C" {
-#include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
 #include "utils/ruleutils.h"
 }
@@ -26,8 +25,8 @@ bool PassesNullOn(Node* node) {
          IsA(node, CoerceViaIO);
 }
 
-// The numbers of those that feed an expression that can fail: with an outer row's value, with
-// something that is made of a guarded value's null, or with a stable value and no column.
+// The numbers of those that feed an expression that can fail: with an outer row's value, or with
+// something that is made of a guarded value's null.
 Bitmapset* ParametersToHide(Node* tree, const Shipment& shipment) {
   tree = Copy(tree);
   AnyInTree(tree, 0, [&](Node* node, int) {
@@ -53,23 +52,12 @@ Bitmapset* ParametersToHide(Node* tree, const Shipment& shipment) {
     }
     return false;
   };
-  const auto collect_stable = [&](Node* node, int) {
-    if (IsParameter(node, PARAM_EXTERN) &&
-        contain_mutable_functions(
-            AsNode(list_nth(shipment.parameters, castNode(Param, node)->paramid - 1)))) {
-      numbers = bms_add_member(numbers, castNode(Param, node)->paramid);
-    }
-    return false;
-  };
   AnyInTree(tree, -1, [&](Node* node, int depth) {
     const bool needs_rows =
         IsA(node, Query) || IsA(node, SubLink) || IsA(node, Aggref) || IsA(node, WindowFunc);
     // The planner may put a subquery's output into any expression.
     if ((IsA(node, TargetEntry) && depth > 0) || (!needs_rows && NodeMayRaise(node, depth))) {
       AnyInTree(node, 0, collect);
-      if (!DependsOnRow(node)) {
-        AnyInTree(node, 0, collect_stable);
-      }
     }
     return false;
   });
@@ -79,8 +67,7 @@ Bitmapset* ParametersToHide(Node* tree, const Shipment& shipment) {
 // A group's planner evaluates what it can from the parameters, even if no row would reach it.
 // Subqueries prevent that. COALESCE keeps ANY (…) from taking the subquery for its own.
 char* HideValues(char* text, Node* tree, const Shipment& shipment) {
-  const bool may_hide = shipment.guarded != nullptr || DependsOnRow(shipment.parameters) ||
-                        contain_mutable_functions(AsNode(shipment.parameters));
+  const bool may_hide = shipment.guarded != nullptr || DependsOnRow(shipment.parameters);
   const Bitmapset* hidden = may_hide ? ParametersToHide(tree, shipment) : nullptr;
   for (int number = bms_next_member(hidden, -1); number >= 0;
        number = bms_next_member(hidden, number)) {

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
+#include "extension/sharding/plan/collations.h"
 #include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/parameters.h"
@@ -214,16 +215,6 @@ bool MayRaiseEarly(Node* output, const Shipment& shipment) {
   });
 }
 
-// The planner turns COLLATE into a relabeling, which prints as a mere cast.
-bool HidesCollation(Node* node) {
-  if (!IsA(node, RelabelType)) {
-    return false;
-  }
-  const RelabelType* cast = castNode(RelabelType, node);
-  const Oid before = exprCollation(AsNode(cast->arg));
-  return cast->resultcollid != (OidIsValid(before) ? before : get_typcollation(cast->resulttype));
-}
-
 // The output function of a type can obey a setting although it is immutable, as that of float8
 // does. These are known not to.
 bool HasFixedText(Oid type) {
@@ -266,8 +257,7 @@ bool IsSimpleComparison(Node* node) {
 // A group's planner would take the stable part for a constant, and compute the call at once.
 bool IsCallOnStableValue(Node* node) {
   return (IsA(node, FuncExpr) || IsA(node, OpExpr) || IsA(node, CoerceViaIO)) &&
-         !DependsOnRow(node) && contain_mutable_functions(node) &&
-         exprCollation(node) == get_typcollation(exprType(node));
+         !DependsOnRow(node) && contain_mutable_functions(node) && HasCollationOfType(node);
 }
 
 }  // namespace

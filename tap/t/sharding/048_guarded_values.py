@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
+from itertools import product
+
 from pgquorum_tap import main
 from pgquorum_tap.sharding import AdminSession
 from pgquorum_tap.tenants import EVENTS, logging_groups, requests, rows_sent, same_error, tickets
@@ -109,8 +111,6 @@ def a_bad_value_fails_only_if_a_row_needs_it(test, cluster):
     for query in ("UPDATE tickets SET votes = number($1) WHERE allowed($2) AND id = 1",
                   "UPDATE tickets SET votes = number($1) WHERE tenant = 1 AND id = length($2) RETURNING *",
                   "UPDATE tickets SET votes = concat($1)::int WHERE tenant = 1 AND id = length($2)",
-                  "SELECT max(CASE WHEN id = length($2) THEN (left(user, 0) || $1)::int END) FROM notes",
-                  "SELECT sum(id + x::int) FROM (SELECT id, concat($1) x FROM notes WHERE tenant = length($2)) s",
                   "SELECT sum(id * number($1)) FROM tickets WHERE allowed($2)",
                   "SELECT CASE WHEN given($2) THEN max(id + number($1)) END FROM notes WHERE tenant = length($2)",
                   "SELECT id FROM tickets WHERE tenant = 1 AND (id > length($2) OR id * number($1) > id) FOR UPDATE",
@@ -158,6 +158,22 @@ def a_later_batch_can_raise_a_deferred_error(test, cluster):
             twins.script("MOVE ALL c -- 22P02")
         twins.script("ROLLBACK")
     assert late > 0
+
+
+def a_value_keeps_its_explicit_collation(test, cluster):
+    twins = Twins(cluster, "collator", """CREATE TABLE words (k int, s text COLLATE "C", u text COLLATE "en-x-icu");
+                  INSERT INTO words SELECT 1, w, w FROM unnest('{a, B, c, D}'::text[]) w""", {"words": "k"})
+    # The database's own order is unlike that of one column at least.
+    for column, value in product(("s", "u", "s || u"), ("""'b' COLLATE "default" """, """lower(concat('b') COLLATE "default")""",
+                                                        """concat('b' COLLATE "C")::name""")):
+        for shape in ("{} < {}", "{} < ANY (ARRAY[{}])", "({}, k) < ({}, 0)", "least({}, {}) = 'b'", "coalesce({}, {}) < 'b'",
+                      "btrim({}, {}) < 'b'", "CASE WHEN k = 1 THEN {} ELSE {} END < 'b'", "ARRAY[{}, {}] < '{{b}}'"):
+            condition = shape.format(column, value)
+            twins.script(f"SELECT s FROM words WHERE {condition}")
+            twins.script(f"UPDATE words SET s = s WHERE {condition} RETURNING s")
+        twins.script(f"SELECT string_agg({column}, {value}) < 'b', lag({column}, 0, {value}) OVER () < 'b'"
+                     " FROM words WHERE k = 1 GROUP BY s, u")
+    assert rows_sent(twins, """SELECT count(*) FROM words WHERE k = 1 AND s < 'b' AND u < s COLLATE "C" """) == 1
 
 
 def deferring_costs_little_for_each_outer_row(test, cluster):
@@ -265,5 +281,5 @@ main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips,
      groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
      a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
      deferring_costs_little_for_each_outer_row, a_case_without_else_is_computed_as_a_guard,
-     a_later_batch_can_raise_a_deferred_error,
+     a_later_batch_can_raise_a_deferred_error, a_value_keeps_its_explicit_collation,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
