@@ -8,42 +8,54 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-// Only COLLATE can overrule an operand. The planner removes it, and so does hoisting a value.
-bool OverrulesSilently(Oid chosen, const List* operands) {
-  bool overrules = false;
-  for (Node* operand : Each(OidIsValid(chosen) ? operands : NIL)) {
+// Whether the parser might derive another one from the operands. They lose a COLLATE when they are
+// planned or hoisted, and the collation of a UNION ALL in each of its branches.
+bool IsUnstated(Oid chosen, const List* operands) {
+  List* collations = NIL;
+  for (Node* operand : Each(operands)) {
     if (IsA(operand, CollateExpr)) {
-      return false;
+      return exprCollation(operand) != chosen;
     }
-    const Oid own = exprCollation(operand);
-    // One of a collatable type has none if its own operands conflict.
-    overrules |= own != chosen && own != DEFAULT_COLLATION_OID &&
-                 (OidIsValid(own) || type_is_collatable(exprType(operand)));
+    // It has none if its own operands conflict.
+    if (const Oid own = exprCollation(operand);
+        OidIsValid(own) || (OidIsValid(chosen) && type_is_collatable(exprType(operand)))) {
+      collations = list_append_unique_oid(collations, own);
+    }
   }
-  return overrules;
+  if (list_length(collations) > 1) {
+    collations = list_delete_oid(collations, DEFAULT_COLLATION_OID);
+  }
+  return chosen != (list_length(collations) == 1 ? linitial_oid(collations) : InvalidOid);
 }
 
-List* ResultsOf(const CaseExpr* choice) {
+// A group's planner may reduce it to one result, and then sorts by the collation of that.
+bool HidesInCase(const CaseExpr* choice) {
   List* results = list_make1(choice->defresult);
   for (const CaseWhen* branch : Each<CaseWhen>(choice->args)) {
     results = lappend(results, branch->result);
   }
-  return results;
+  bool hides = IsUnstated(choice->casecollid, results);
+  for (Node* result : Each(results)) {
+    hides |= !IsA(result, Param) && exprCollation(result) != choice->casecollid;
+  }
+  return hides;
 }
 
 bool HidesInRow(const RowCompareExpr* rows) {
   bool hides = false;
   for (int i = 0; i < list_length(rows->largs); ++i) {
-    hides |= OverrulesSilently(list_nth_oid(rows->inputcollids, i),
-                               list_make2(list_nth(rows->largs, i), list_nth(rows->rargs, i)));
+    hides |= IsUnstated(list_nth_oid(rows->inputcollids, i),
+                        list_make2(list_nth(rows->largs, i), list_nth(rows->rargs, i)));
   }
   return hides;
 }
 
 // The planner turns COLLATE into a relabeling, which prints as a mere cast.
 bool HidesInCast(const RelabelType* cast) {
-  const Oid before = exprCollation(AsNode(cast->arg));
-  return cast->resultcollid != (OidIsValid(before) ? before : get_typcollation(cast->resulttype));
+  Node* operand = AsNode(cast->arg);
+  return cast->resultcollid != (type_is_collatable(exprType(operand))
+                                    ? exprCollation(operand)
+                                    : get_typcollation(cast->resulttype));
 }
 
 }  // namespace
@@ -62,25 +74,24 @@ bool HidesCollation(Node* node) {
     case T_OpExpr:
     case T_DistinctExpr:
     case T_NullIfExpr:
-      return OverrulesSilently(input, reinterpret_cast<OpExpr*>(node)->args);
+      return IsUnstated(input, reinterpret_cast<OpExpr*>(node)->args);
     case T_FuncExpr:
-      return OverrulesSilently(input, castNode(FuncExpr, node)->args);
+      return IsUnstated(input, castNode(FuncExpr, node)->args);
     case T_ScalarArrayOpExpr:
-      return OverrulesSilently(input, castNode(ScalarArrayOpExpr, node)->args);
+      return IsUnstated(input, castNode(ScalarArrayOpExpr, node)->args);
     case T_MinMaxExpr:
-      return OverrulesSilently(input, castNode(MinMaxExpr, node)->args);
+      return IsUnstated(input, castNode(MinMaxExpr, node)->args);
     case T_WindowFunc:
-      return OverrulesSilently(input, castNode(WindowFunc, node)->args);
+      return IsUnstated(input, castNode(WindowFunc, node)->args);
     case T_Aggref:
-      return OverrulesSilently(input,
-                               list_concat(get_tlist_exprs(castNode(Aggref, node)->args, false),
+      return IsUnstated(input, list_concat(get_tlist_exprs(castNode(Aggref, node)->args, false),
                                            castNode(Aggref, node)->aggdirectargs));
     case T_CoalesceExpr:
-      return OverrulesSilently(exprCollation(node), castNode(CoalesceExpr, node)->args);
+      return IsUnstated(exprCollation(node), castNode(CoalesceExpr, node)->args);
     case T_ArrayExpr:
-      return OverrulesSilently(exprCollation(node), castNode(ArrayExpr, node)->elements);
+      return IsUnstated(exprCollation(node), castNode(ArrayExpr, node)->elements);
     case T_CaseExpr:
-      return OverrulesSilently(exprCollation(node), ResultsOf(castNode(CaseExpr, node)));
+      return HidesInCase(castNode(CaseExpr, node));
     default:
       return OidIsValid(input);
   }

@@ -41,10 +41,12 @@ const char* OrderAndLimit(PlannerInfo* root, Oid relation, Shipment& shipment) {
     if (contain_subplans(key)) {
       return nullptr;
     }
+    const Oid collation = exprCollation(key);
     key = ForMember(root, shipment.relation, key);
     const TypeCacheEntry* type =
         lookup_type_cache(exprType(key), TYPECACHE_LT_OPR | TYPECACHE_GT_OPR);
-    if (!shipment.AcceptsOutput(key, /*sorted=*/true) || clause->sortop >= FirstGenbkiObjectId ||
+    if (exprCollation(key) != collation || !shipment.AcceptsOutput(key, /*sorted=*/true) ||
+        clause->sortop >= FirstGenbkiObjectId ||
         (clause->sortop != type->lt_opr && clause->sortop != type->gt_opr)) {
       return nullptr;
     }

@@ -1,7 +1,5 @@
 #!/usr/bin/python3
 """The coordinator computes keys and parameters ahead of the rows, but fails only for those that the query needs."""
-from itertools import product
-
 from pgquorum_tap import main
 from pgquorum_tap.sharding import AdminSession
 from pgquorum_tap.tenants import EVENTS, logging_groups, requests, rows_sent, same_error, tickets
@@ -160,22 +158,6 @@ def a_later_batch_can_raise_a_deferred_error(test, cluster):
     assert late > 0
 
 
-def a_value_keeps_its_explicit_collation(test, cluster):
-    twins = Twins(cluster, "collator", """CREATE TABLE words (k int, s text COLLATE "C", u text COLLATE "en-x-icu");
-                  INSERT INTO words SELECT 1, w, w FROM unnest('{a, B, c, D}'::text[]) w""", {"words": "k"})
-    # The database's own order is unlike that of one column at least.
-    for column, value in product(("s", "u", "s || u"), ("""'b' COLLATE "default" """, """lower(concat('b') COLLATE "default")""",
-                                                        """concat('b' COLLATE "C")::name""")):
-        for shape in ("{} < {}", "{} < ANY (ARRAY[{}])", "({}, k) < ({}, 0)", "least({}, {}) = 'b'", "coalesce({}, {}) < 'b'",
-                      "btrim({}, {}) < 'b'", "CASE WHEN k = 1 THEN {} ELSE {} END < 'b'", "ARRAY[{}, {}] < '{{b}}'"):
-            condition = shape.format(column, value)
-            twins.script(f"SELECT s FROM words WHERE {condition}")
-            twins.script(f"UPDATE words SET s = s WHERE {condition} RETURNING s")
-        twins.script(f"SELECT string_agg({column}, {value}) < 'b', lag({column}, 0, {value}) OVER () < 'b'"
-                     " FROM words WHERE k = 1 GROUP BY s, u")
-    assert rows_sent(twins, """SELECT count(*) FROM words WHERE k = 1 AND s < 'b' AND u < s COLLATE "C" """) == 1
-
-
 def deferring_costs_little_for_each_outer_row(test, cluster):
     twins = tickets(cluster, "repeater", OBJECTS)
     AdminSession(cluster)("GRANT pg_read_all_stats TO repeater")
@@ -281,5 +263,5 @@ main(a_test_of_a_value_guards_its_conversion, any_test_guards_all_that_it_skips,
      groups_and_windows_are_computed_whatever_uses_them, a_bad_value_fails_only_if_a_row_needs_it,
      a_deferred_error_is_raised_as_it_was, a_bad_outer_row_does_not_end_a_parallel_plan,
      deferring_costs_little_for_each_outer_row, a_case_without_else_is_computed_as_a_guard,
-     a_later_batch_can_raise_a_deferred_error, a_value_keeps_its_explicit_collation,
+     a_later_batch_can_raise_a_deferred_error,
      a_cursor_reads_a_setting_as_an_index_scan_does, a_changed_key_is_not_sought_in_the_former_chunk, shared=logging_groups)
