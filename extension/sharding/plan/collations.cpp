@@ -1,61 +1,62 @@
 #include "extension/sharding/plan/collations.h"
 
 extern "C" {
-#include "catalog/pg_collation.h"
-#include "optimizer/tlist.h"
+#include "parser/parse_collate.h"
 }
 
 namespace pgquorum::sharding {
 namespace {
 
-// Whether the parser might derive another one from the operands. They lose a COLLATE when they are
-// planned or hoisted, and the collation of a UNION ALL in each of its branches.
-bool IsUnstated(Oid chosen, const List* operands) {
+// The parser would raise an error where they meet, as they can once a view's columns are expanded.
+bool HasDifferentCollateClauses(Node* expression) {
   List* collations = NIL;
-  for (Node* operand : Each(operands)) {
-    if (IsA(operand, CollateExpr)) {
-      return exprCollation(operand) != chosen;
+  return AnyInTree(expression, 0, [&](Node* node, int) {
+    if (IsA(node, CollateExpr)) {
+      collations = list_append_unique_oid(collations, exprCollation(node));
     }
-    // It has none if its own operands conflict.
-    if (const Oid own = exprCollation(operand);
-        OidIsValid(own) || (OidIsValid(chosen) && type_is_collatable(exprType(operand)))) {
-      collations = list_append_unique_oid(collations, own);
-    }
-  }
-  if (list_length(collations) > 1) {
-    collations = list_delete_oid(collations, DEFAULT_COLLATION_OID);
-  }
-  return chosen != (list_length(collations) == 1 ? linitial_oid(collations) : InvalidOid);
+    return list_length(collations) > 1;
+  });
 }
 
-// A group's planner may reduce it to one result, and then sorts by the collation of that.
-bool HidesInCase(const CaseExpr* choice) {
-  List* results = list_make1(choice->defresult);
-  for (const CaseWhen* branch : Each<CaseWhen>(choice->args)) {
-    results = lappend(results, branch->result);
+// An expression loses a COLLATE when it is planned or hoisted, and the collation of a UNION ALL in
+// each of its branches.
+bool ParserAgrees(Node* expression) {
+  if (HasDifferentCollateClauses(expression)) {
+    return false;
   }
-  bool hides = IsUnstated(choice->casecollid, results);
-  for (Node* result : Each(results)) {
-    hides |= !IsA(result, Param) && exprCollation(result) != choice->casecollid;
-  }
-  return hides;
+  Node* derived = Copy(expression);
+  assign_expr_collations(nullptr, derived);
+  return equal(derived, expression);
 }
 
-bool HidesInRow(const RowCompareExpr* rows) {
-  bool hides = false;
-  for (int i = 0; i < list_length(rows->largs); ++i) {
-    hides |= IsUnstated(list_nth_oid(rows->inputcollids, i),
-                        list_make2(list_nth(rows->largs, i), list_nth(rows->rargs, i)));
-  }
-  return hides;
+// Whether the parser assigns the collations of its parts independently.
+bool SeparatesParts(Node* node) {
+  return IsA(node, Query) || IsA(node, FromExpr) || IsA(node, JoinExpr) || IsA(node, TargetEntry) ||
+         IsA(node, BoolExpr);
 }
 
-// The planner turns COLLATE into a relabeling, which prints as a mere cast.
-bool HidesInCast(const RelabelType* cast) {
-  Node* operand = AsNode(cast->arg);
-  return cast->resultcollid != (type_is_collatable(exprType(operand))
-                                    ? exprCollation(operand)
-                                    : get_typcollation(cast->resulttype));
+// `is_operand`: an enclosing expression covers this node. Parts are judged first, because the
+// parser raises an error for an aggregate's sort key that has no collation.
+bool HasUnstatedCollation(Node* node, bool is_operand) {
+  const bool is_list = IsA(node, List);
+  const bool has_operands = is_list ? is_operand : !SeparatesParts(node);
+  const Node* subject = IsA(node, CaseExpr) ? AsNode(castNode(CaseExpr, node)->arg) : nullptr;
+  const bool in_part = AnyChild(node, 0, [&](Node* part, int) {
+    return HasUnstatedCollation(part, has_operands && part != subject);
+  });
+  return in_part || (has_operands && !is_operand && !IsA(node, Var) && !ParserAgrees(node));
+}
+
+// The outputs of subqueries and the arguments of aggregates can become sort keys too.
+bool HasUnstableSortKey(Node* tree) {
+  const auto* query = IsA(tree, Query) ? castNode(Query, tree) : nullptr;
+  const List* outputs =
+      query == nullptr ? NIL : list_concat_copy(query->targetList, query->returningList);
+  return AnyInTree(tree, 0, [outputs](Node* node, int) {
+    const auto* target = reinterpret_cast<TargetEntry*>(node);
+    return IsA(node, TargetEntry) && MayLoseCollation(AsNode(target->expr)) &&
+           (target->ressortgroupref != 0 || !list_member_ptr(outputs, target));
+  });
 }
 
 }  // namespace
@@ -64,37 +65,23 @@ bool HasCollationOfType(Node* value) {
   return exprCollation(value) == get_typcollation(getBaseType(exprType(value)));
 }
 
-bool HidesCollation(Node* node) {
-  const Oid input = exprInputCollation(node);
-  switch (nodeTag(node)) {
-    case T_RelabelType:
-      return HidesInCast(castNode(RelabelType, node));
-    case T_RowCompareExpr:
-      return HidesInRow(castNode(RowCompareExpr, node));
-    case T_OpExpr:
-    case T_DistinctExpr:
-    case T_NullIfExpr:
-      return IsUnstated(input, reinterpret_cast<OpExpr*>(node)->args);
-    case T_FuncExpr:
-      return IsUnstated(input, castNode(FuncExpr, node)->args);
-    case T_ScalarArrayOpExpr:
-      return IsUnstated(input, castNode(ScalarArrayOpExpr, node)->args);
-    case T_MinMaxExpr:
-      return IsUnstated(input, castNode(MinMaxExpr, node)->args);
-    case T_WindowFunc:
-      return IsUnstated(input, castNode(WindowFunc, node)->args);
-    case T_Aggref:
-      return IsUnstated(input, list_concat(get_tlist_exprs(castNode(Aggref, node)->args, false),
-                                           castNode(Aggref, node)->aggdirectargs));
-    case T_CoalesceExpr:
-      return IsUnstated(exprCollation(node), castNode(CoalesceExpr, node)->args);
-    case T_ArrayExpr:
-      return IsUnstated(exprCollation(node), castNode(ArrayExpr, node)->elements);
-    case T_CaseExpr:
-      return HidesInCase(castNode(CaseExpr, node));
-    default:
-      return OidIsValid(input);
+bool MayLoseCollation(Node* key) {
+  if (!IsA(key, CaseExpr)) {
+    return false;
   }
+  const auto differs = [key](Node* result) {
+    return !IsA(result, Param) &&
+           (exprCollation(result) != exprCollation(key) || MayLoseCollation(result));
+  };
+  bool may_lose = differs(AsNode(castNode(CaseExpr, key)->defresult));
+  for (const CaseWhen* branch : Each<CaseWhen>(castNode(CaseExpr, key)->args)) {
+    may_lose = may_lose || differs(AsNode(branch->result));
+  }
+  return may_lose;
+}
+
+bool HidesCollation(Node* tree) {
+  return HasUnstatedCollation(tree, /*is_operand=*/false) || HasUnstableSortKey(tree);
 }
 
 }  // namespace pgquorum::sharding

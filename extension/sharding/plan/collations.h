@@ -7,7 +7,9 @@ namespace pgquorum::sharding {
 
 // Only such a value can be a parameter.
 bool HasCollationOfType(Node* value);
-// Of one node in a parameterized tree: whether its text would not tell its collation.
-bool HidesCollation(Node* node);
+// Of a sort key. A group's planner may reduce a CASE to one result, and sort by its collation.
+bool MayLoseCollation(Node* key);
+// Of a parameterized tree that otherwise ships: whether its text would not tell its collations.
+bool HidesCollation(Node* tree);
 
 }  // namespace pgquorum::sharding

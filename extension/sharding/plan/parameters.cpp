@@ -1,5 +1,6 @@
 #include "extension/sharding/plan/parameters.h"
 
+#include "extension/sharding/plan/casts.h"
 #include "extension/sharding/plan/collations.h"
 #include "extension/sharding/plan/guards.h"
 #include "extension/sharding/plan/merge.h"
@@ -21,7 +22,8 @@ bool SpellOut(Node* node, int /*depth*/) {
     return false;
   }
   if (IsA(node, FuncExpr)) {
-    castNode(FuncExpr, node)->funcformat = COERCE_EXPLICIT_CALL;
+    FuncExpr* call = castNode(FuncExpr, node);
+    call->funcformat = IsBuiltInCast(call) ? COERCE_EXPLICIT_CAST : COERCE_EXPLICIT_CALL;
   } else if (IsA(node, CoerceViaIO)) {
     castNode(CoerceViaIO, node)->coerceformat = COERCE_EXPLICIT_CAST;
   } else if (IsA(node, RelabelType)) {

@@ -2,6 +2,7 @@
 
 #include "extension/sharding/catalog.h"
 #include "extension/sharding/codec.h"
+#include "extension/sharding/plan/casts.h"
 #include "extension/sharding/plan/collations.h"
 #include "extension/sharding/plan/extension_calls.h"
 #include "extension/sharding/plan/guards.h"
@@ -233,8 +234,8 @@ bool MayReadSettings(Node* node) {
 
 // Of a tree that was parameterized into `shipment`.
 bool RunsAtServer(Node* tree, const Shipment& shipment) {
-  return Ships(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
-           return HidesCollation(part) || IsParameter(part, PARAM_EXEC) ||
+  return Ships(tree) && !HidesCollation(tree) && !AnyInTree(tree, 0, [&](Node* part, int depth) {
+           return NeedsUserCast(part) || IsParameter(part, PARAM_EXEC) ||
                   (shipment.has_settings ? UsesExtension(part, depth) : MayReadSettings(part)) ||
                   (IsA(part, TargetEntry) && MayRaiseEarly(part, shipment));
          });
@@ -298,7 +299,7 @@ bool Shipment::AcceptsOutput(void* expression, bool sorted) const {
   Shipment trial = {relation, NIL, has_settings, initplan_results};
   Node* copy = Parameterize(expression, trial);
   return ((!sorted && IsStoredLeaf(copy)) || RunsAtServer(copy, trial)) &&
-         !MayRaiseEarly(copy, trial);
+         !MayRaiseEarly(copy, trial) && !(sorted && MayLoseCollation(copy));
 }
 
 }  // namespace pgquorum::sharding
