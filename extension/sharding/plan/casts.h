@@ -5,10 +5,10 @@
 
 namespace pgquorum::sharding {
 
-// Whether it must be printed as a cast. Its types can differ from those of its function, as when
-// bool is cast to varchar by text(bool).
-bool IsBuiltInCast(const FuncExpr* call);
-// Whether the node is a user's cast between built-in types that has no function to call instead.
+// A printed query leaves implicit casts out, and special syntax needs constants. This changes both
+// into calls or explicit casts, in place.
+void SpellOutCasts(Node* tree);
+// Of a node that was spelled out.
 bool NeedsUserCast(Node* node);
 
 }  // namespace pgquorum::sharding

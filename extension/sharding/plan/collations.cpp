@@ -35,14 +35,18 @@ bool SeparatesParts(Node* node) {
          IsA(node, BoolExpr);
 }
 
-// `is_operand`: an enclosing expression covers this node. Parts are judged first, because the
-// parser raises an error for an aggregate's sort key that has no collation.
+// The parser's pass skips the subject of a CASE. It raises an error for an aggregate's sort key or
+// direct argument that has no collation, so these are judged before the aggregate.
+bool IsJudgedAlone(const Node* part, Node* parent) {
+  return IsA(parent, Aggref) ||
+         (IsA(parent, CaseExpr) && part == AsNode(castNode(CaseExpr, parent)->arg));
+}
+
+// `is_operand`: an enclosing expression covers this node.
 bool HasUnstatedCollation(Node* node, bool is_operand) {
-  const bool is_list = IsA(node, List);
-  const bool has_operands = is_list ? is_operand : !SeparatesParts(node);
-  const Node* subject = IsA(node, CaseExpr) ? AsNode(castNode(CaseExpr, node)->arg) : nullptr;
+  const bool has_operands = IsA(node, List) ? is_operand : !SeparatesParts(node);
   const bool in_part = AnyChild(node, 0, [&](Node* part, int) {
-    return HasUnstatedCollation(part, has_operands && part != subject);
+    return HasUnstatedCollation(part, has_operands && !IsJudgedAlone(part, node));
   });
   return in_part || (has_operands && !is_operand && !IsA(node, Var) && !ParserAgrees(node));
 }

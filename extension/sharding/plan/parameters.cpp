@@ -16,22 +16,6 @@ extern "C" {
 namespace pgquorum::sharding {
 namespace {
 
-// A printed query leaves implicit casts out, and special syntax needs constants.
-bool SpellOut(Node* node, int /*depth*/) {
-  if (IsA(strip_implicit_coercions(node), CaseTestExpr)) {
-    return false;
-  }
-  if (IsA(node, FuncExpr)) {
-    FuncExpr* call = castNode(FuncExpr, node);
-    call->funcformat = IsBuiltInCast(call) ? COERCE_EXPLICIT_CAST : COERCE_EXPLICIT_CALL;
-  } else if (IsA(node, CoerceViaIO)) {
-    castNode(CoerceViaIO, node)->coerceformat = COERCE_EXPLICIT_CAST;
-  } else if (IsA(node, RelabelType)) {
-    castNode(RelabelType, node)->relabelformat = COERCE_EXPLICIT_CAST;
-  }
-  return false;
-}
-
 Node* AtTopLevel(Node* value, int depth) {
   value = Copy(value);
   IncrementVarSublevelsUp(value, -depth, 1);
@@ -270,7 +254,7 @@ Node* Parameterize(void* node, Shipment& shipment) {
       IsA(node, List)
           ? AllOf(HoistOperands(shipment, {castNode(List, node), IS_TRUE, true}, 0, context))
           : Hoist(shipment, AsNode(node), IsA(node, Query) ? -1 : 0, context);
-  AnyInTree(copy, 0, SpellOut);
+  SpellOutCasts(copy);
   return copy;
 }
 

@@ -35,20 +35,30 @@ def a_group_uses_the_same_collations(test, cluster):
                       "CASE WHEN k > 0 THEN plain ELSE s END < 'z'", """s ILIKE '%' || plain COLLATE "en-x-icu" """):
         assert rows_sent(twins, f"SELECT count(*) FROM words WHERE k = 1 AND {condition}") == 1, condition
     assert rows_sent(twins, "SELECT rank('b') WITHIN GROUP (ORDER BY plain) FROM words WHERE k = 1") == 1
+    twins.script("""SELECT rank(s || u || concat('b' COLLATE "default")) WITHIN GROUP (ORDER BY plain)"""
+                 " FROM words WHERE k = 1 GROUP BY s, u")
 
 
 def a_group_uses_the_same_casts(test, cluster):
     cluster.sql("""CREATE CAST (bigint AS text) WITH FUNCTION to_hex(bigint); CREATE CAST (text AS bytea) WITHOUT FUNCTION;
-                   CREATE CAST (smallint AS bool) WITH INOUT; CREATE CAST (varchar AS int) WITH INOUT""")
+                   CREATE CAST (smallint AS bool) WITH INOUT; CREATE CAST (varchar AS int) WITH INOUT;
+                   CREATE CAST (int AS text) WITH INOUT AS IMPLICIT;
+                   CREATE CAST (bigint AS varchar) WITH FUNCTION to_hex(bigint)""")
     twins = Twins(cluster, "caster", r"""CREATE TABLE items (k int, code char(3), n bigint, flag smallint, s text, v varchar);
                   INSERT INTO items VALUES (1, '', 255, 1, '\x41', '7'), (1, 'x', 16, 0, 'A', '8')""", {"items": "k"})
     for cast in ("code::varchar", "(n > 20)::varchar", 'code::"char"', "n::text", "v::int"):
         assert rows_sent(twins, f"SELECT array_agg({cast} ORDER BY n) FROM items WHERE k = 1") == 1, cast
     twins.script("""SELECT n FROM items WHERE length(s::bytea) = 1
+        SELECT n FROM items WHERE length(s::varchar(9)::text::bytea) = 1
         SELECT n FROM items WHERE flag::bool
+        SELECT n FROM items WHERE k = 1 AND s NOT IN (SELECT k FROM items WHERE k = 1)
+        SELECT n FROM items WHERE CASE k WHEN s THEN false ELSE true END
+        SELECT array_agg(n::varchar ORDER BY n) FROM items WHERE k = 1
         UPDATE items SET n = length(s::bytea) WHERE k = 1 RETURNING n""")
     twins.same("""SELECT (SELECT count(*) FROM items WHERE k = 1 AND CASE WHEN n < 0 THEN flag = wide::smallint END)
                     FROM generate_series(32767, 32768) wide""")
+    # Some minor releases print the count without the parentheses that a cast would need.
+    assert "int8($" in str(twins.spread("EXPLAIN VERBOSE SELECT n FROM items WHERE k = 1 ORDER BY n FETCH FIRST 1 ROW WITH TIES"))
 
 
 main(a_group_uses_the_same_collations, a_group_uses_the_same_casts, shared=lambda test: test.cluster(Sharded))
