@@ -43,7 +43,7 @@ constexpr char kTrustedNetworks[] =
 
 // The last column: PostgreSQL would not start with the line.
 constexpr char kFileLines[] =
-    "SELECT name, sourcefile || ':' || sourceline, "
+    "SELECT name, sourcefile || ':' || sourceline::text, "
     "CASE WHEN error IN ('syntax error', 'unrecognized configuration parameter') THEN error END "
     "FROM pg_catalog.pg_file_settings ORDER BY seqno";
 

@@ -14,7 +14,7 @@ namespace {
 
 constexpr char kPatroniList[] = R"(
 SELECT (SELECT cluster_name FROM system.node_status) AS "Cluster", node_id AS "Member",
-       h.host || ':' || h.port AS "Host",
+       h.host || ':' || h.port::text AS "Host",
        CASE WHEN h.role = 'primary' THEN 'Leader' WHEN h.role = 'witness' THEN 'Witness'
             WHEN m.synchronous THEN 'Quorum Standby' ELSE 'Replica' END AS "Role",
        CASE WHEN h.status NOT IN ('healthy', 'degraded', 'drained') THEN h.status

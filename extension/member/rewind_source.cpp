@@ -42,7 +42,7 @@ WITH RECURSIVE tree (path, size, isdir) AS (
          OR name ~ '^[0-9A-F]{8}[.]history'
          OR name ~ '^[0-9A-F]{24}' AND substr(name, 9, 16) COLLATE "C" BETWEEN %s AND '%s'))
 SELECT path, size, isdir,
-       (SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE path = 'pg_tblspc/' || oid)
+       (SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE path = 'pg_tblspc/' || oid::text)
 FROM tree)";
 
 const char* FilteredListing(const char* first_segment) {

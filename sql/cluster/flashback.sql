@@ -46,8 +46,8 @@ RETURNS text LANGUAGE sql VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_c
        WHERE substr(target, 6)::timestamptz <@ tstzrange(substr(opened, 6)::timestamptz, unchanged_until)),
       'time:' || to_char(substr(target, 6)::timestamptz AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US"+00"'))
     WHEN lower(target) <> 'latest' THEN target
-    WHEN pg_is_in_recovery() THEN 'lsn:' || (SELECT archived_lsn FROM system.backup_status)
-    ELSE 'lsn:' || pg_current_wal_insert_lsn()
+    WHEN pg_is_in_recovery() THEN 'lsn:' || (SELECT archived_lsn::text FROM system.backup_status)
+    ELSE 'lsn:' || pg_current_wal_insert_lsn()::text
   END
 $$;
 COMMENT ON FUNCTION pgquorum_internal.fixed_target(text) IS 'a recovery target in a form that always means the same';

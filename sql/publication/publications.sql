@@ -52,7 +52,7 @@ CREATE FUNCTION pgquorum_internal.columns_of_condition(relation regclass, condit
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = 'error' AS $$
 DECLARE
   columns smallint[];
-  probe CONSTANT text := 'pgquorum_probe_' || gen_random_uuid();
+  probe CONSTANT text := 'pgquorum_probe_' || gen_random_uuid()::text;
 BEGIN
   PERFORM pgquorum_internal.execute_in_public(format(
     'CREATE PUBLICATION %I FOR TABLE %s WHERE (%s) WITH (publish = ''insert'', publish_via_partition_root = true)', probe, relation, condition));
@@ -233,7 +233,7 @@ $$;
 -- the key where there is one: so the server refuses updates that are not logged in full.
 CREATE FUNCTION pgquorum_internal.table_clause(t jsonb, plain boolean) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT (t ->> 'relation')::oid::regclass
+  SELECT (t ->> 'relation')::oid::regclass::text
     || CASE WHEN NOT plain OR (t ->> 'all_columns')::boolean THEN ''
             ELSE (SELECT format(' (%s)', string_agg(quote_ident(c), ', ')) FROM jsonb_array_elements_text(t -> 'columns') c) END
     || CASE WHEN plain THEN coalesce(' WHERE (' || (t ->> 'row_filter') || ')', '')

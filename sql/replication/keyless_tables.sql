@@ -171,7 +171,7 @@ BEGIN
     IF has_history THEN
       answers := pgquorum_internal.ask_all_sites(format('SELECT pgquorum_internal.sum_keyless(%L, %L)', t.name, moment));
     ELSE
-      answers := pgquorum_internal.ask_all_owners('min(r)', t.name, format('SELECT count(*) || '' '' || coalesce(sum(%s), 0) FROM', t.hash),
+      answers := pgquorum_internal.ask_all_owners('min(r)', t.name, format('SELECT count(*)::text || '' '' || coalesce(sum(%s), 0)::text FROM', t.hash),
                                                   format('WHERE coalesce(pg_xact_commit_timestamp(xmin) < %L, true)', moment));
     END IF;
     EXIT WHEN pgquorum_internal.all_equal(answers) OR NOT settled;

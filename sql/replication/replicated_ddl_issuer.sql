@@ -340,7 +340,7 @@ CREATE FUNCTION pgquorum_internal.create_table_statement(target regclass) RETURN
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET quote_all_identifiers = on AS $$
   SELECT format('CREATE %s %s (%s) USING %I%s', CASE relpersistence WHEN 'u' THEN 'UNLOGGED TABLE' ELSE 'TABLE' END, target,
                 (SELECT string_agg(format('%I %s%s', attname, format_type(atttypid, atttypmod),
-                                          ' COLLATE ' || nullif(attcollation, t.typcollation)::regcollation), ', ' ORDER BY attnum)
+                                          ' COLLATE ' || nullif(attcollation, t.typcollation)::regcollation::text), ', ' ORDER BY attnum)
                  FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = target AND attnum > 0), amname,
                 (SELECT ' WITH (' || string_agg(format('%I = %L', option_name, option_value), ', ') || ')'
                  FROM pg_options_to_table(c.reloptions)))

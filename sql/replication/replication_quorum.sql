@@ -107,7 +107,7 @@ $$;
 
 CREATE FUNCTION system.consistency_token() RETURNS text
 LANGUAGE sql VOLATILE PARALLEL RESTRICTED SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  SELECT site_id || ':' || pgquorum_internal.last_replicated_commit() FROM pgquorum_internal.replication_group
+  SELECT site_id::text || ':' || pgquorum_internal.last_replicated_commit()::text FROM pgquorum_internal.replication_group
 $$;
 COMMENT ON FUNCTION system.consistency_token() IS
   'consistency token of this session''s latest commit of replicated rows, for system.await_token() at another site; NULL if '

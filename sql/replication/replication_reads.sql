@@ -79,9 +79,9 @@ BEGIN
     PERFORM pg_sleep(0.01);
   END LOOP;
   PERFORM pg_stat_clear_snapshot();
-  under_way := ARRAY(SELECT pid || ' ' || backend_xid FROM pg_stat_activity
+  under_way := ARRAY(SELECT pid::text || ' ' || backend_xid::text FROM pg_stat_activity
                      WHERE backend_type ~ '^pgquorum replication' AND datname = current_database() AND backend_xid IS NOT NULL);
-  WHILE under_way <> '{}' AND EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE pid || ' ' || backend_xid = ANY (under_way)) LOOP
+  WHILE under_way <> '{}' AND EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE pid::text || ' ' || backend_xid::text = ANY (under_way)) LOOP
     IF clock_timestamp() > until THEN
       RAISE EXCEPTION 'this site is still applying a transaction from another site'
         USING ERRCODE = '55000', HINT = 'Wait longer.';

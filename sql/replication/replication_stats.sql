@@ -19,7 +19,7 @@ FROM (SELECT * FROM pgquorum_internal.members() WHERE node_id IS NOT NULL AND ro
      LEFT JOIN pgquorum_internal.node_stats() s USING (node_id)
      FULL JOIN pg_catalog.pg_stat_replication r ON r.application_name = m.application_name
 UNION ALL
-SELECT 'site ' || site_id,
+SELECT 'site ' || site_id::text,
        CASE WHEN parked THEN 'parked' WHEN NOT sending THEN 'disconnected'
             WHEN pgquorum_internal.outbound_stall(site_id) IS NULL THEN 'streaming' ELSE 'stalled' END, NULL, NULL,
        sent_lsn, received_lsn, durable_lsn, acknowledged_lsn, unacknowledged_bytes, send_lag_ms, received_lag_ms, durable_lag_ms, send_lag_ms,

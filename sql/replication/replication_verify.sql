@@ -162,8 +162,8 @@ $$;
 CREATE FUNCTION pgquorum_internal.hash_range(t pgquorum_internal.verified_table, lower jsonb, upper jsonb) RETURNS text[]
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT pgquorum_internal.ask_all_owners(
-    'coalesce(sum(split_part(r, '' '', 1)::bigint) || '' '' || sum(split_part(r, '' '', 2)::numeric), ''0 0'')', t.name,
-    format('SELECT count(*) || '' '' || coalesce(sum(%s), 0) FROM', t.hash), 'WHERE ' || pgquorum_internal.key_range(t, lower, upper))
+    'coalesce(sum(split_part(r, '' '', 1)::bigint)::text || '' '' || sum(split_part(r, '' '', 2)::numeric)::text, ''0 0'')', t.name,
+    format('SELECT count(*)::text || '' '' || coalesce(sum(%s), 0)::text FROM', t.hash), 'WHERE ' || pgquorum_internal.key_range(t, lower, upper))
 $$;
 
 -- Rows of this site in a range that all sites add up at once: long enough that asking costs little.

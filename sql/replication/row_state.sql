@@ -187,9 +187,9 @@ BEGIN
     RETURN CASE WHEN r.key_updates THEN '''key_updates''' ELSE '' END;
   END IF;
   RETURN (SELECT string_agg(quote_literal(a), ', ') FROM unnest(ARRAY[
-    'site=' || (SELECT g.site_id FROM pgquorum_internal.replication_group g),
+    'site=' || (SELECT g.site_id::text FROM pgquorum_internal.replication_group g),
     'strategy=' || r.strategy,
-    'primary=' || r.primary_site, 'inserts=' || r.inserts,
+    'primary=' || r.primary_site::text, 'inserts=' || r.inserts,
     CASE WHEN r.strategy = 'custom' THEN 'function=' || r.conflict_function END,
     CASE WHEN r.column_level THEN 'column_level' END, CASE WHEN r.key_updates THEN 'key_updates' END,
     'deletions=' || r.deletions]) a WHERE a IS NOT NULL);

@@ -4,7 +4,7 @@
 -- Changes with every row of the catalogs that schema_objects() reads, and is much cheaper.
 CREATE FUNCTION pgquorum_internal.catalog_version() RETURNS text
 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET jit = off AS $$
-  SELECT count(*) || ' ' || sum(hashtext(xmin::text))
+  SELECT count(*)::text || ' ' || sum(hashtext(xmin::text))::text
   FROM (SELECT xmin FROM pg_class UNION ALL SELECT xmin FROM pg_attribute UNION ALL SELECT xmin FROM pg_depend
         UNION ALL SELECT xmin FROM pg_namespace UNION ALL SELECT xmin FROM pg_constraint UNION ALL SELECT xmin FROM pg_index
         UNION ALL SELECT xmin FROM pg_trigger UNION ALL SELECT xmin FROM pg_rewrite UNION ALL SELECT xmin FROM pg_policy

@@ -26,7 +26,7 @@ AS $$ SELECT coalesce(pgquorum_internal.stream_stall('decode', 0), pgquorum_inte
 -- Who holds the locks that an apply worker or its parallel workers wait for, as the end of a sentence.
 CREATE FUNCTION pgquorum_internal.blockers_of(worker integer) RETURNS text
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-  SELECT ': it waits for a lock of ' || string_agg(DISTINCT CASE b WHEN 0 THEN 'a prepared transaction' ELSE 'process ' || b END, ', ')
+  SELECT ': it waits for a lock of ' || string_agg(DISTINCT CASE b WHEN 0 THEN 'a prepared transaction' ELSE 'process ' || b::text END, ', ')
   FROM pg_stat_activity a, unnest(pg_blocking_pids(a.pid)) b
   WHERE a.pid = worker OR a.backend_type = 'pgquorum replication applier' AND a.datname = current_database()
 $$;

@@ -5,7 +5,7 @@
 CREATE FUNCTION pgquorum_internal.type_form(type oid) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object(
-    'labels', ARRAY(SELECT e.oid || ' ' || enumlabel FROM pg_enum e WHERE enumtypid = t.oid),
+    'labels', ARRAY(SELECT e.oid::text || ' ' || enumlabel FROM pg_enum e WHERE enumtypid = t.oid),
     'attributes', ARRAY(SELECT attnum FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped ORDER BY 1)::text)
   FROM pg_type t WHERE t.oid = type
 $$;

@@ -98,7 +98,7 @@ BEGIN
   FROM pgquorum_internal.shard_group g WHERE active;
   -- TEMPLATE does not copy the mark.
   PERFORM pgquorum_internal.mark_database(true) WHERE EXISTS (SELECT FROM pgquorum_internal.shard_group);
-  PERFORM pgquorum_internal.audit_shard_command('adopt_shard_groups', NULL, 'force=' || force);
+  PERFORM pgquorum_internal.audit_shard_command('adopt_shard_groups', NULL, 'force=' || force::text);
 END
 $$;
 COMMENT ON FUNCTION system.adopt_shard_groups(boolean) IS 'with force, also groups that belong to another coordinator or have lost commits';

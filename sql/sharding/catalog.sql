@@ -204,7 +204,7 @@ $$;
 
 CREATE FUNCTION pgquorum_internal.chunk_name(t pgquorum_internal.shard_table) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp
-AS $$ SELECT CASE t.key WHEN 0 THEN 'r' ELSE 't' END || t.id $$;
+AS $$ SELECT CASE t.key WHEN 0 THEN 'r' ELSE 't' END || t.id::text $$;
 
 -- A reference table has chunk -1 at every group.
 CREATE FUNCTION pgquorum_internal.placements(t pgquorum_internal.shard_table) RETURNS TABLE (group_id integer, chunks integer[])

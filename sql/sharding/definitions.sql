@@ -77,7 +77,7 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
         SELECT FROM pg_constraint WHERE conrelid = target AND contype = 'n' AND conkey[1] = attnum AND NOT convalidated),
       'missing', pgquorum_internal.stored_missing_value(target, attnum),
       'type', concat(format_type(pgquorum_internal.storage_type(atttypid), -1), CASE WHEN attcollation <> 0 AND NOT pgquorum_internal.is_opaque(a)
-                     THEN ' COLLATE ' || attcollation::regcollation END))), '{}'),
+                     THEN ' COLLATE ' || attcollation::regcollation::text END))), '{}'),
     'indexes', pgquorum_internal.extension_indexes(target) || (
       SELECT coalesce(jsonb_object_agg(format('i%s_%s%s', c.oid, relfilenode, CASE WHEN indisprimary THEN 'p' END), jsonb_build_object(
         'verb', verb, 'primary', indisprimary,

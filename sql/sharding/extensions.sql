@@ -73,7 +73,7 @@ BEGIN
                     THEN pgquorum_internal.shared_extension_of(refclassid, refobjid) END IS NOT NULL) IS NOT false
     FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = i.indexrelid AND deptype = 'n' AND refobjid >= 16384) AND (
     SELECT bool_and(CASE WHEN NOT pgquorum_internal.is_opaque(a) THEN true
-                         WHEN expressions LIKE '%:varattno ' || attnum || ' %' THEN false
+                         WHEN expressions LIKE '%:varattno ' || attnum::text || ' %' THEN false
                          WHEN attnum <> ALL (i.indkey) THEN true
                          ELSE attcollation < 16384
                               AND pgquorum_internal.shared_extension_of('pg_type', pgquorum_internal.decoded_type(atttypid)) IS NOT NULL END)
@@ -86,7 +86,7 @@ CREATE FUNCTION pgquorum_internal.extension_index_text(i pg_index, decoded boole
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT format('USING %I (%s)%s%s', min(amname), string_agg(CASE WHEN type IS NOT NULL AND NOT decoded THEN key ELSE concat(
            CASE WHEN type IS NULL THEN format('(%s)', key) ELSE format('pgquorum_internal.stored_value(%s, NULL::%s)', key, type) END,
-           ' COLLATE ' || nullif(i.indcollation[n], 0)::regcollation,
+           ' COLLATE ' || nullif(i.indcollation[n], 0)::regcollation::text,
            CASE WHEN opcintype <> 'anyenum'::regtype THEN format(' %s.%I', opcnamespace::regnamespace, opcname) END,
            (ARRAY[' DESC NULLS LAST', ' NULLS FIRST', ' DESC'])[i.indoption[n]]) END, ', ' ORDER BY n),
          CASE WHEN i.indnullsnotdistinct THEN ' NULLS NOT DISTINCT' END, ' WHERE ' || pg_get_expr(i.indpred, i.indrelid))

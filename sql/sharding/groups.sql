@@ -135,7 +135,7 @@ BEGIN
   END LOOP;
   PERFORM pgquorum_internal.check_copy(-1, source, g.id);
   PERFORM pgquorum_internal.audit_shard_command('add_shard_group', name, 'name=' || name, 'hosts=' || (facts ->> 'hosts'),
-                                                'ports=' || (facts ->> 'ports'), 'accept_loss=' || accept_loss);
+                                                'ports=' || (facts ->> 'ports'), 'accept_loss=' || accept_loss::text);
 END
 $$;
 COMMENT ON FUNCTION system.add_shard_group(text, text, boolean, boolean) IS
@@ -183,7 +183,7 @@ BEGIN
   PERFORM pgquorum_internal.record_shard_facts(g.id, facts), pgquorum_internal.reset_group(g.id, false);
   UPDATE pgquorum_internal.shard_group SET conninfo = g.conninfo WHERE id = g.id;
   PERFORM pgquorum_internal.audit_shard_command('alter_shard_group', name, 'name=' || name, 'hosts=' || (facts ->> 'hosts'),
-                                                'ports=' || (facts ->> 'ports'), 'force=' || force);
+                                                'ports=' || (facts ->> 'ports'), 'force=' || force::text);
 END
 $$;
 COMMENT ON FUNCTION system.alter_shard_group(text, text, boolean) IS 'with force, also to a copy of a group that still answers';
@@ -236,7 +236,7 @@ BEGIN
   END IF;
   INSERT INTO pgquorum_internal.shard_catalog_version
   SELECT * FROM jsonb_populate_recordset(NULL::pgquorum_internal.shard_catalog_version, set_aside);
-  PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force,
+  PERFORM pgquorum_internal.audit_shard_command('remove_shard_group', name, 'name=' || name, 'force=' || force::text,
                                                 'lost_chunks=' || lost_chunks::text);
 END
 $$;

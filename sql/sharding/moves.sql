@@ -54,7 +54,7 @@ BEGIN
     SELECT name, format('%I.%I', pgquorum_internal.shard_schema(m.chunk), name) AS relation, definition
     FROM jsonb_each(m.copied -> 'marks') old (name, mark)
     FULL JOIN jsonb_each(pgquorum_internal.table_marks(m.chunk, source_id, target_id)) new (name, mark) USING (name)
-    LEFT JOIN pgquorum_internal.shard_table ON 't' || id = name WHERE old.mark IS DISTINCT FROM new.mark
+    LEFT JOIN pgquorum_internal.shard_table ON 't' || id::text = name WHERE old.mark IS DISTINCT FROM new.mark
     ORDER BY id NULLS FIRST
   LOOP
     m.copied := m.copied - stale.name;

@@ -128,7 +128,7 @@ BEGIN
   SELECT chunk, name, target, strategy
   FROM pgquorum_internal.shard_chunk JOIN pgquorum_internal.shard_group ON id = group_id, pgquorum_internal.group_of_node(to_node) target
   WHERE chunk = chunk_id AND name <> target;
-  PERFORM pgquorum_internal.audit_shard_command('move_chunk', to_node, 'chunk_id=' || chunk_id, 'to_node=' || to_node, 'strategy=' || strategy);
+  PERFORM pgquorum_internal.audit_shard_command('move_chunk', to_node, 'chunk_id=' || chunk_id::text, 'to_node=' || to_node, 'strategy=' || strategy);
 END
 $$;
 COMMENT ON FUNCTION system.move_chunk(integer, text, text) IS 'starts to move one chunk to a shard group';

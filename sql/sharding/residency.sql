@@ -56,7 +56,7 @@ BEGIN
       RAISE WARNING 'the rows of key % are at another shard group', quote_literal(key) USING HINT = 'system.rebalance_data() moves them.';
     END IF;
   END IF;
-  PERFORM pgquorum_internal.audit_shard_command('set_residency', relation::text, 'relation=' || relation, 'key=' || key,
+  PERFORM pgquorum_internal.audit_shard_command('set_residency', relation::text, 'relation=' || relation::text, 'key=' || key,
                                                 'shard_groups=' || allowed::text);
 END
 $$;

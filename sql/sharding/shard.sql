@@ -53,7 +53,7 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
   SELECT jsonb_build_object(
     'timeline', pgquorum_internal.shard_timeline(),
     'database', (SELECT cluster_id || '/' || current_database() FROM system.node_status),
-    'format', (SELECT concat_ws(', ', 'PostgreSQL ' || current_setting('server_version_num')::int / 10000, pg_encoding_to_char(encoding),
+    'format', (SELECT concat_ws(', ', 'PostgreSQL ' || (current_setting('server_version_num')::int / 10000)::text, pg_encoding_to_char(encoding),
                                 datcollate, datctype, to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale',
                                 pg_database_collation_actual_version(oid))
                FROM pg_database d WHERE datname = current_database()),
@@ -87,8 +87,8 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   DELETE FROM pgquorum_internal.shard_binding;
   INSERT INTO pgquorum_internal.shard_binding VALUES (new_key, new_coordinator, new_epoch);
-  PERFORM pg_terminate_backend(pid) FROM pgquorum_internal.shard_sessions() WHERE owner <> new_coordinator || '.' || new_epoch;
-  PERFORM pg_terminate_backend(pid, 5000) FROM pgquorum_internal.shard_sessions() WHERE owner <> new_coordinator || '.' || new_epoch;
+  PERFORM pg_terminate_backend(pid) FROM pgquorum_internal.shard_sessions() WHERE owner <> new_coordinator || '.' || new_epoch::text;
+  PERFORM pg_terminate_backend(pid, 5000) FROM pgquorum_internal.shard_sessions() WHERE owner <> new_coordinator || '.' || new_epoch::text;
 END
 $$;
 
@@ -195,7 +195,7 @@ $$;
 -- Pairs of the coordinator's process ids: waiter, holder. A standby's session has its process id here, negated.
 CREATE FUNCTION pgquorum_internal.shard_waits() RETURNS text SECURITY DEFINER
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  WITH s AS MATERIALIZED (SELECT pid, waits, CASE WHEN coordinator_pid LIKE '%@%' THEN '-' || pid ELSE coordinator_pid END AS coordinator_pid
+  WITH s AS MATERIALIZED (SELECT pid, waits, CASE WHEN coordinator_pid LIKE '%@%' THEN '-' || pid::text ELSE coordinator_pid END AS coordinator_pid
                           FROM pgquorum_internal.shard_sessions())
   SELECT string_agg(w.coordinator_pid || ' ' || h.coordinator_pid, ' ')
   FROM (SELECT coordinator_pid, unnest(pg_blocking_pids(pid)) AS pid FROM s WHERE waits) w JOIN s h USING (pid)
@@ -213,7 +213,7 @@ $$;
 
 CREATE FUNCTION pgquorum_internal.shard_schema(chunk integer) RETURNS text IMMUTABLE
 LANGUAGE sql SET search_path = pg_catalog, pg_temp
-AS $$ SELECT CASE chunk WHEN -1 THEN 'pgquorum_reference' ELSE 'pgquorum_chunk_' || chunk END $$;
+AS $$ SELECT CASE chunk WHEN -1 THEN 'pgquorum_reference' ELSE 'pgquorum_chunk_' || chunk::text END $$;
 
 CREATE FUNCTION pgquorum_internal.shard_tables(chunk integer) RETURNS SETOF regclass
 LANGUAGE sql SET search_path = pg_catalog, pg_temp

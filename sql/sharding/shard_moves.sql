@@ -43,12 +43,12 @@ $$;
 CREATE FUNCTION pgquorum_internal.shard_mark(chunk integer, exclusive boolean DEFAULT false) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  mark text := 'v2 ' || pgquorum_internal.shard_timeline();
+  mark text := 'v2 ' || pgquorum_internal.shard_timeline()::text;
   target regclass;
 BEGIN
   FOR target IN SELECT pgquorum_internal.shard_tables(chunk) LOOP
     EXECUTE format('LOCK TABLE %s IN ACCESS %s MODE', target, CASE WHEN exclusive THEN 'EXCLUSIVE' ELSE 'SHARE' END);
-    mark := mark || ' ' || pg_relation_filenode(target);
+    mark := mark || ' ' || pg_relation_filenode(target)::text;
   END LOOP;
   RETURN md5(mark);
 END
@@ -75,7 +75,7 @@ BEGIN
     taken AS (DELETE FROM pgquorum_internal.shard_change WHERE chunk_table = $1 AND position <= (TABLE cut) RETURNING *),
     rest AS (SELECT coalesce(max(position) - (TABLE cut), 0) AS pending FROM log)
     SELECT json_build_object('next', CASE pending WHEN 0 THEN $3 ELSE $2 END, 'blocks', $4, 'pending', pending) || E'\n' ||
-           json_build_object('changes', ARRAY(SELECT inserted::int || content FROM taken WHERE location < $5 ORDER BY position),
+           json_build_object('changes', ARRAY(SELECT inserted::int::text || content FROM taken WHERE location < $5 ORDER BY position),
                              'rows', ARRAY(SELECT content FROM range WHERE pending = 0 AND $2 < $3))
     FROM rest$query$, source)
   INTO result USING source::oid, copied, next, blocks, format('(%s,0)', copied)::tid, format('(%s,0)', next)::tid;

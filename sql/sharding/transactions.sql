@@ -38,7 +38,7 @@ COMMENT ON FUNCTION system.resolve_transaction(text, text) IS 'decides an undeci
 -- Joins the groups' pairs of waiter and holder with this server's own, for sharding/deadlocks.h.
 CREATE FUNCTION pgquorum_internal.wait_edges(remote_pairs integer[]) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  WITH sessions AS (SELECT pid, wait_event_type, (extract(epoch FROM xact_start - '2000-01-01 UTC') * 1e6)::bigint || ' ' || pid AS name
+  WITH sessions AS (SELECT pid, wait_event_type, (extract(epoch FROM xact_start - '2000-01-01 UTC') * 1e6)::bigint::text || ' ' || pid::text AS name
                     FROM pg_stat_activity WHERE xact_start IS NOT NULL)
   SELECT string_agg(concat_ws(' ', w.name, h.name, remote), ' ')
   FROM (SELECT remote_pairs[i][1], remote_pairs[i][2], 1 FROM generate_subscripts(remote_pairs, 1) i
