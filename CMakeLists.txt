@@ -1,6 +1,6 @@
 # Everything that is compiled. The Makefile holds the verbs and calls this; see CONTRIBUTING.md.
 cmake_minimum_required(VERSION 3.25)
-project(pgquorum VERSION 0.3.0 LANGUAGES C CXX)
+project(pgquorum VERSION 0.4.0 LANGUAGES C CXX)
 
 option(PGQUORUM_WERROR "Warnings are errors (CI sets it)" OFF)
 option(PGQUORUM_PURE_ONLY "Build the pure rooms and their tests alone (sanitizer builds)" OFF)

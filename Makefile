@@ -11,7 +11,7 @@ OPTIMIZE ?= 2
 endif
 BUILD ?= build
 OPTIMIZE ?= 1
-VERSION := 0.3.0
+VERSION := 0.4.0
 JOBS ?= $(shell nproc)
 
 .DEFAULT_GOAL := all

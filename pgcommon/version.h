@@ -5,7 +5,7 @@
 
 namespace pgquorum {
 
-inline constexpr char kVersion[] = "0.3.0";
+inline constexpr char kVersion[] = "0.4.0";
 
 // Frames carry this number; a node talks to nodes of the version before and after its own.
 inline constexpr uint16_t kProtocolVersion = 1;

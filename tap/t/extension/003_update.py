@@ -92,7 +92,7 @@ def query(cluster, database, statement, **login):
 def updated_and_fresh_catalogs_are_equal(test, cluster):
     install(cluster, "fresh")
     fresh = set(query(cluster, "fresh", CATALOG))
-    for release in ("0.1.0", "0.2.0"):
+    for release in ("0.1.0", "0.2.0", "0.3.0"):
         database = "updated_" + release.replace(".", "_")
         install(cluster, database, release)
         assert set(query(cluster, database, CATALOG)) != fresh

@@ -25,6 +25,7 @@ def uninstall_removes_what_install_put_there(test):
     assert installed >= {"pgquorum", "pgquorum.control", "pgquorum.so", "pgquorum_worker.so", "pgquorum_replication.so",
                          "pgquorum_archive.so", "pgquorum_flashback.so", "pgquorum_publication.so", "pgquorum_sharding.so",
                          "pgquorum--0.1.0.sql", "pgquorum--0.2.0.sql", "pgquorum--0.2.0--0.3.0.sql",
+                         "pgquorum--0.3.0.sql", "pgquorum--0.3.0--0.4.0.sql",
                          "pgquorum--0.1.0--0.2.0.sql", "pgquorum.1", "_pgquorum", "pgquorum.fish"}, installed
     assert "pgquorum_stand_in_worker.so" not in installed
     assert not any(path.is_symlink() for path in target.rglob("*"))

@@ -1,1 +1,0 @@
-SELECT pgquorum_internal.shard_record_identity() FROM pgquorum_internal.shard_binding;
