@@ -6,6 +6,8 @@
     by_hand    a cluster whose nodes come and go
     load       numbered rows written through failovers, and the check that none was lost
     network    nodes in network namespaces of their own, with cuts between them
+    power      nodes on disks of their own, which lose what was not synced
+    damage     flipped bits, cut tails, missing files and full disks
 """
 from .cluster import Cluster
 from .load import Checker, WriteLoad

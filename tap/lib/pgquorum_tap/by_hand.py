@@ -54,7 +54,7 @@ class ByHand(Cluster):
     def prepare(self):
         """Places for the nodes, and nothing in them."""
         self.account = "postgres" if os.geteuid() == 0 else os.environ["PGQUORUM_OWNER"]
-        self.directory.mkdir(mode=0o755)
+        self.directory.mkdir(mode=0o755, exist_ok=True)
         self._port = self._port or free_ports(2 * self.size)
         for i in range(self.size):
             self._place(f"node{i + 1}", i)

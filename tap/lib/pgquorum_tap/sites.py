@@ -147,7 +147,7 @@ class Sites(StockCluster):
     def up(self):
         port = self._port or free_ports(2 * self.size)
         self.account = "postgres"
-        self.directory.mkdir(mode=0o755)
+        self.directory.mkdir(mode=0o755, exist_ok=True)
         if os.geteuid() == 0:
             os.chown(self.directory, pwd.getpwnam("postgres").pw_uid, -1)
         for i in range(1, self.size + 1):
@@ -155,7 +155,7 @@ class Sites(StockCluster):
             home = self.directory / name
             node = Node(name, "127.0.0.1", port + i - 1, home / "data", None, home / "server.log", "")
             self.nodes[name] = node
-            self._run("mkdir", home)
+            self._run("mkdir", "-p", home)
             self._initdb(node, "-U", "postgres", "--locale", "C.UTF-8")
             with open(node.data / "postgresql.conf", "a", encoding="utf-8") as conf:
                 conf.write(CONF.format(port=node.port, name=name))

@@ -36,7 +36,7 @@ class StockCluster(Cluster):
     def up(self):
         port = self._port or free_ports(self.size)
         self.account = "postgres" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
-        self.directory.mkdir(mode=0o755)
+        self.directory.mkdir(mode=0o755, exist_ok=True)
         if os.geteuid() == 0:
             os.chown(self.directory, pwd.getpwnam("postgres").pw_uid, -1)
         for i in range(1, self.size + 1):
@@ -44,7 +44,7 @@ class StockCluster(Cluster):
             home = self.directory / name
             node = Node(name, "127.0.0.1", port + i - 1, home / "data", None, home / "server.log", "")
             self.nodes[name] = node
-            self._run("mkdir", home)
+            self._run("mkdir", "-p", home)
             if i == 1:
                 self._initdb(node, "-k")
             else:
