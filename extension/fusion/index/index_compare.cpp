@@ -54,9 +54,11 @@ void ShowBelow(Plan* plan) {
   }
   check_stack_depth();
   switch (nodeTag(plan)) {
-    case T_IndexScan:
-      Show(castNode(IndexScan, plan)->indexqual, castNode(IndexScan, plan)->indexid);
+    case T_IndexScan: {
+      auto* scan = reinterpret_cast<::IndexScan*>(plan);  // the engine has a class of that name
+      Show(scan->indexqual, scan->indexid);
       break;
+    }
     case T_IndexOnlyScan:
       Show(castNode(IndexOnlyScan, plan)->indexqual, castNode(IndexOnlyScan, plan)->indexid);
       break;
