@@ -13,6 +13,8 @@ BUILD ?= build
 OPTIMIZE ?= 1
 VERSION := 0.4.0
 JOBS ?= $(shell nproc)
+# Runs a benchmark or the twin where it can reach no other machine.
+ISOLATED_PYTHON = scripts/isolated /usr/bin/python3
 
 .DEFAULT_GOAL := all
 # Fragments add verbs (bench-…, demo-…, check-…) without editing this file.
@@ -106,6 +108,7 @@ check-tap: $(TEMP_INSTALL)
 
 check-tap-long: $(TEMP_INSTALL)
 	@scripts/install-deps long
+	@scripts/install-minio $(BUILD)
 	@TAP_TIMEOUT=1800 scripts/run-tap $(BUILD) $$(grep -v '^#' tap/long.txt | cut -d: -f1)
 
 # The TAP tests on servers that stall at random and vacuum often.

@@ -43,6 +43,7 @@ import steps  # noqa: E402
 from installation import use_installation  # noqa: E402
 from pgquorum_tap import Cluster, Network  # noqa: E402
 from pgquorum_tap.cluster import bindir, run  # noqa: E402
+from pgquorum_tap.isolation import missing_for_bridges  # noqa: E402
 from pgquorum_tap.scenarios import (time_to_rejoin, with_everybody, worker_memory_kb,  # noqa: E402
                                     write_through)
 
@@ -300,7 +301,7 @@ def main():
     only = options.only.split(",") if options.only else [name for name, *_ in SCENARIOS] + list(PROFILES)
     profiles = [name for name in PROFILES if name in only]
     only += list(TAKEOVERS) if profiles else []
-    network = Network(3).up() if os.geteuid() == 0 else None
+    network = None if missing_for_bridges() else Network(3).up()
     cluster = Cluster(network=network, supervise=True, settings={"log_line_prefix": steps.LOG_PREFIX})
     try:
         cluster.up()

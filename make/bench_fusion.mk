@@ -4,18 +4,18 @@ SCALE ?= 10
 
 .PHONY: bench-fusion bench-instances
 bench-fusion: temp-install
-	@/usr/bin/python3 bench/fusion.py $(BUILD) --scale $(SCALE) --rounds $(RUNS) $(if $(PROFILE),--profile)
+	@$(ISOLATED_PYTHON) bench/fusion.py $(BUILD) --scale $(SCALE) --rounds $(RUNS) $(if $(PROFILE),--profile)
 	@$(MAKE) --no-print-directory bench-instances
 
 # Two instances beside one, and one beside a standalone server; data beyond the cache, GIN and GiST beside heap.
 bench-instances: temp-install
 	@scripts/install-deps long
-	@/usr/bin/python3 bench/routed_instances.py $(BUILD) --rounds $(RUNS)
-	@/usr/bin/python3 bench/instances.py $(BUILD) --rounds $(RUNS)
-	@/usr/bin/python3 bench/beyond_cache.py $(BUILD) --rounds $(RUNS)
-	@/usr/bin/python3 bench/index_methods.py $(BUILD) --rounds $(RUNS)
+	@$(ISOLATED_PYTHON) bench/routed_instances.py $(BUILD) --rounds $(RUNS)
+	@$(ISOLATED_PYTHON) bench/instances.py $(BUILD) --rounds $(RUNS)
+	@$(ISOLATED_PYTHON) bench/beyond_cache.py $(BUILD) --rounds $(RUNS)
+	@$(ISOLATED_PYTHON) bench/index_methods.py $(BUILD) --rounds $(RUNS)
 	@scripts/compile $(BUILD) $(JOBS) fusion_block_rate >/dev/null
-	@$(BUILD)/cachefusion/service/fusion_block_rate $(RUNS)
+	@scripts/isolated $(BUILD)/cachefusion/service/fusion_block_rate $(RUNS)
 
 .PHONY: demo-fusion
 demo-fusion:

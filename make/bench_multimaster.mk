@@ -5,4 +5,4 @@
 bench-multimaster: temp-install
 	@dpkg-query -W postgresql-15-pglogical >/dev/null 2>&1 || \
 		DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends postgresql-15-pglogical >/dev/null
-	@/usr/bin/python3 bench/multimaster.py $(BUILD) --pg-config $(PG_CONFIG) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ONLY),--only $(ONLY))
+	@$(ISOLATED_PYTHON) bench/multimaster.py $(BUILD) --pg-config $(PG_CONFIG) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(ONLY),--only $(ONLY))

@@ -3,5 +3,5 @@
 .PHONY: bench-operations
 bench-operations: temp-install
 	@scripts/install-deps long
-	@/usr/bin/python3 bench/operations.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) \
+	@$(ISOLATED_PYTHON) bench/operations.py $(BUILD) --runs $(RUNS) $(if $(ONLY),--only $(ONLY)) \
 		$(if $(DURATION),--seconds $(DURATION)) $(if $(JSON),--json)

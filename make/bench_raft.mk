@@ -7,6 +7,7 @@ ROUNDS ?= 5
 bench-raft: deps
 	@cmake -S . -B $(BUILD) $(CMAKE_FLAGS) >/dev/null
 	@scripts/compile $(BUILD) $(JOBS) raft_bench transport_etcd_load transport_raft_load
-	@$(BUILD)/raftlog/bench/raft_bench --directory=$(DIR) --rounds=$(ROUNDS) $(if $(BENCH_SHORT),--seconds=0.2 --budget=60) \
+	@scripts/isolated $(BUILD)/raftlog/bench/raft_bench --directory=$(DIR) --rounds=$(ROUNDS) \
+		$(if $(BENCH_SHORT),--seconds=0.2 --budget=60) \
 		--etcd-load=$(BUILD)/transport/transport_etcd_load \
 		--raft-load=$(BUILD)/transport/transport_raft_load

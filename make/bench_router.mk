@@ -4,4 +4,4 @@
 .PHONY: bench-router
 bench-router: temp-install
 	@scripts/install-deps long
-	@/usr/bin/python3 bench/router.py $(BUILD) $(if $(ONLY),--only $(ONLY)) $(if $(JSON),--json)
+	@$(ISOLATED_PYTHON) bench/router.py $(BUILD) $(if $(ONLY),--only $(ONLY)) $(if $(JSON),--json)

@@ -4,4 +4,4 @@ KILLS ?= 200
 .PHONY: check-raft-kills
 check-raft-kills: configure
 	@scripts/compile $(BUILD) $(JOBS) raft_process_test
-	PGQUORUM_RAFT_KILLS=$(KILLS) $(BUILD)/raftlog/runtime/raft_process_test --gtest_filter='*KillNine'
+	PGQUORUM_RAFT_KILLS=$(KILLS) scripts/isolated $(BUILD)/raftlog/runtime/raft_process_test --gtest_filter='*KillNine'

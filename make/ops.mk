@@ -5,4 +5,4 @@ check-ops: deps configure
 	@scripts/compile $(BUILD) $(JOBS) pgquorum_ops_test
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
 	install -m 755 $(BUILD)/bgworkers/consensus/test/pgquorum_ops_test.so $(wildcard bgworkers/consensus/test/*.py) "$$dir" && \
-	scripts/as-owner "$$dir/ops_servers.py" "$$dir/pgquorum_ops_test.so" $(bindir)
+	scripts/isolated scripts/as-owner "$$dir/ops_servers.py" "$$dir/pgquorum_ops_test.so" $(bindir)

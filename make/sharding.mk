@@ -9,4 +9,4 @@ demo-sharding:
 .PHONY: bench-sharding
 bench-sharding: temp-install
 	@status=0; for part in sharding tenant_statements shard_capacity; do \
-	/usr/bin/python3 bench/$$part.py $(BUILD) $(if $(JSON),--json) || status=1; done; exit $$status
+	$(ISOLATED_PYTHON) bench/$$part.py $(BUILD) $(if $(JSON),--json) || status=1; done; exit $$status

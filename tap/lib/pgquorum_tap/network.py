@@ -11,6 +11,8 @@ import signal
 import subprocess
 import threading
 
+from .isolation import missing_for_bridges
+
 CLONE_NEWNET = 0x40000000
 NOWHERE = "02:00:00:00:00:01"
 BRIDGE = "02:00:00:00:00:02"  # a bridge without an address of its own changes it with its ports
@@ -37,6 +39,8 @@ class Network:
         self.client_address = f"{self._prefix}.254"
 
     def up(self):
+        if reason := missing_for_bridges():
+            raise RuntimeError(reason)
         _ip("link", "add", self.bridge, "address", BRIDGE, "type", "bridge")
         _ip("address", "add", f"{self.client_address}/24", "dev", self.bridge)
         _ip("link", "set", self.bridge, "up")

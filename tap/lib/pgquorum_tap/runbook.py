@@ -5,6 +5,7 @@ import re
 import textwrap
 
 from .cluster import bindir, run
+from .isolation import without_examples
 from .waiting import wait_for
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
@@ -47,6 +48,7 @@ class Runbook:
             code = textwrap.dedent(text)
             if words:  # all at once, so that two names can trade places
                 code = re.sub("|".join(map(re.escape, sorted(words, key=len, reverse=True))), lambda m: str(words[m[0]]), code)
+            without_examples(code)
             namespace = self._cluster.nodes[machine].namespace if machine else ""
             program = [bindir() / "pgquorum"] if language == "sql" else ["bash", "-euo", "pipefail", "-c", code]
             return run(*(["ip", "netns", "exec", namespace] if namespace else []), *program, check=check, timeout=400,

@@ -27,6 +27,7 @@ import time
 import traceback
 
 from .cluster import Cluster, is_debians_server
+from .isolation import enter_own_network, missing_for_bridges
 from .network import Network
 
 
@@ -65,8 +66,8 @@ class Test:
         return cluster
 
     def network(self, nodes=3):
-        if os.geteuid() != 0:
-            raise Skip("network namespaces need root")
+        if reason := missing_for_bridges():
+            raise Skip(reason)
         network = Network(nodes)
         self._stack.callback(network.down)
         network.up()
@@ -205,6 +206,7 @@ def _record(results, names):
 
 
 def main(*functions, shared=None):
+    enter_own_network()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     wanted = sys.argv[1:]
     left_out = os.environ.get("PGQUORUM_TAP_LEFT_OUT", "").split()

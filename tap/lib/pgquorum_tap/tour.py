@@ -3,6 +3,7 @@ import pathlib
 import re
 
 from .cluster import bindir, run
+from .isolation import without_examples
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINDIR, DIRECTORY = "/usr/lib/postgresql/15/bin", "/tmp/pgquorum-tour"
@@ -21,7 +22,7 @@ def paste(blocks, directory, ports):
     `ports` maps the page's ports to free ones."""
     text = "exec 2>&1\n" + "".join(f"{block}echo '{SEPARATOR}'\n" for block in blocks)
     text = re.sub(r"\b54\d\d\b", lambda port: str(ports[int(port[0])]), text)
-    text = text.replace(BINDIR, str(bindir())).replace(DIRECTORY, str(directory))
+    text = without_examples(text.replace(BINDIR, str(bindir())).replace(DIRECTORY, str(directory)))
     done = run(ROOT / "scripts" / "as-owner", "env", "HOME=/", "bash", "-eu", "-o", "pipefail", input=text, timeout=300,
                cwd="/", env={"PATH": "/usr/bin:/bin"})
     outputs = done.stdout.split(SEPARATOR)[:-1]

@@ -16,10 +16,7 @@ def find_minio(test):
     prefix = pathlib.Path(os.environ["PGQUORUM_BUILD"], "minio")
     program = shutil.which("minio") or prefix / "bin" / "minio"
     if not os.path.exists(program):
-        if not shutil.which("micromamba"):
-            test.skip("neither minio nor micromamba is in the PATH")
-        run("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "--channel", "conda-forge",
-            "minio-server", timeout=None)
+        test.skip("minio is not in the PATH, and scripts/install-minio has not installed it")
     return program
 
 

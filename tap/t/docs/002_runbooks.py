@@ -10,6 +10,7 @@ import psycopg2
 from pgquorum_tap import Checker, WriteLoad, main, wait_for
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import bindir, pgquorum, run
+from pgquorum_tap.isolation import without_examples
 from pgquorum_tap.pki import expired
 
 RUNBOOKS = pathlib.Path(__file__).resolve().parents[3] / "docs" / "runbooks"
@@ -28,7 +29,7 @@ def sql_of(page):
     text = (RUNBOOKS / page).read_text()
     blocks = re.findall(r"^ *```sql\n(.*?)^ *```$", text, re.MULTILINE | re.DOTALL)
     inline = re.findall(r"`(SELECT [^`]*)`", text)
-    return [s.strip() for block in blocks for s in block.split(";") if s.strip()] + inline
+    return [without_examples(s.strip()) for block in blocks + inline for s in block.split(";") if s.strip()]
 
 
 def go_on(load, count=50):
@@ -185,7 +186,7 @@ def what_to_watch(test, cluster):
     assert len(queries) >= 10, queries
     for node in cluster.members():
         for query in queries:
-            cluster.sql(query, node=node)
+            cluster.sql(without_examples(query), node=node)
     assert cluster.value(queries[0]) == 1
 
 

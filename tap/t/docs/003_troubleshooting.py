@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """What docs/monitor/troubleshooting.md describes: each strange thing is brought about, shows where the page says, and goes away
 by what the page tells to do."""
-import os
 import pathlib
 import shutil
 import signal
@@ -10,13 +9,14 @@ import psycopg2
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET, run
+from pgquorum_tap.isolation import missing_for_bridges
 from pgquorum_tap.runbook import Runbook
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[3] / "deploy" / "systemd"
 
 
 def three_nodes(test):
-    network = test.network(3) if os.geteuid() == 0 else None
+    network = None if missing_for_bridges() else test.network(3)
     cluster = test.cluster(network=network)
     cluster.sql("CREATE TABLE seen (id int)")
     return cluster, network
@@ -88,7 +88,7 @@ def two_primaries_are_suspected(test, made):
     nothing, and comes back by itself."""
     cluster, network = made
     if network is None:
-        test.skip("network namespaces need root")
+        test.skip(missing_for_bridges())
     # It would soon stop by itself.
     cluster.sql("ALTER SYSTEM SET pgquorum.demote_timeout = '10min'")
     name = ("pgquorum.demote_timeout",)

@@ -4,6 +4,7 @@ import pathlib
 import re
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.isolation import without_examples
 from pgquorum_tap.sites import Sites
 
 DOCS = pathlib.Path(__file__).resolve().parents[3] / "docs"
@@ -18,8 +19,8 @@ class Shop(Sites):
         text = text.replace("host=site1 user=postgres dbname=app",
                             f"host=127.0.0.1 port={self.nodes['node1'].port} user=postgres dbname=postgres")
         blocks = re.findall(r"^ *```sql\n(.*?)^ *```$", text, re.MULTILINE | re.DOTALL)
-        return [s.strip() for block in blocks for s in re.sub(r"--.*", "", block).split(";") if s.strip()] + re.findall(
-            r"`(SELECT [^`]*)`", text)
+        statements = [s.strip() for block in blocks for s in re.sub(r"--.*", "", block).split(";") if s.strip()]
+        return [without_examples(s) for s in statements + re.findall(r"`(SELECT [^`]*)`", text)]
 
     def all_stream(self, *names):
         wait_for(lambda: all(self.value("SELECT bool_and(state = 'streaming') FROM system.replication_peers", node=name)

@@ -4,6 +4,7 @@ import pathlib
 import re
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.isolation import without_examples
 from pgquorum_tap.sites import Sites
 
 PAGE = pathlib.Path(__file__).resolve().parents[3] / "docs" / "multi-master" / "certificates.md"
@@ -31,6 +32,7 @@ def sites_show_certificates(test):
     settings, access = blocks("")
     role, join = (statement.strip() for statement in blocks("sql")[0].split(";")[:2])
     join = join.replace("dbname=app", "dbname=postgres").replace("host=site1", f"host=127.0.0.1 port={sites.nodes['node1'].port}")
+    without_examples(authority + certificate + role + join)
     sites._run("bash", "-ec", f"cd {sites.directory}; {authority}")
     for node in sites.names():
         sites.certify(node, certificate)
