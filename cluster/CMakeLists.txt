@@ -10,7 +10,7 @@ pgquorum_pure_library(pgquorum_raft_settings raft_settings.cpp LIBS pgquorum_bas
 pgquorum_pure_library(pgquorum_cluster_machine cluster_machine.cpp raft_options.cpp
                       LIBS pgquorum_failover pgquorum_raftlog pgquorum_identity pgquorum_raft_settings)
 pgquorum_test(cluster_machine_test test/cluster_machine_test.cpp test/raft_options_test.cpp test/release_formats_test.cpp
-              test/release_protocols_test.cpp test/release_records_test.cpp
+              test/release_protocols_test.cpp test/release_records_test.cpp test/release_sessions_test.cpp
               LIBS pgquorum_cluster_machine pgquorum_alerts pgquorum_backup pgquorum_fencing pgquorum_health pgquorum_inheritance
               pgquorum_parameters pgquorum_sharding_core pgquorum_wal_codec)
 

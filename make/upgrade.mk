@@ -1,10 +1,13 @@
 # Upgrades from each release with real servers (tap/t/upgrade). RELEASES=0.2.0 picks one.
-RELEASES ?= 0.1.0 0.2.0
+RELEASES ?= 0.1.0 0.2.0 0.3.0
 RELEASE_COMMIT_0.1.0 := 3e5f477
 RELEASE_COMMIT_0.2.0 := 4441880e
-# The files 03x introduce what 0.1.0 lacks, and the files 04x use it from the start.
-UPGRADE_OMITS_0.1.0 := upgrade/04%
-UPGRADE_OMITS_0.2.0 := upgrade/03%
+RELEASE_COMMIT_0.3.0 := e25cad99
+# The files 03x introduce what 0.1.0 lacks, and the files 04x use it from the start. Those from 047 to 049 are about what
+# 0.2.0 lacks, and the files 05x about what only 0.3.0 has.
+UPGRADE_OMITS_0.1.0 := upgrade/04% upgrade/05%
+UPGRADE_OMITS_0.2.0 := upgrade/03% upgrade/05%
+UPGRADE_OMITS_0.3.0 := upgrade/03% upgrade/047% upgrade/048% upgrade/049%
 # The build folder of one release, after its `make temp-install`. Name an existing one to skip compiling it.
 RELEASE_BUILD ?=
 

@@ -14,7 +14,8 @@
 
 namespace pgquorum {
 
-inline constexpr std::array kReleaseFolders = {"compat/0.1.0/formats/", "compat/0.2.0/formats/"};
+inline constexpr std::array kReleaseFolders = {"compat/0.1.0/formats/", "compat/0.2.0/formats/",
+                                               "compat/0.3.0/formats/"};
 
 // A file that no release has belongs to the last one.
 inline std::string ReleasePath(const std::string& name) {

@@ -219,5 +219,14 @@ TEST(ReleaseFormats, LimitsOfThePrimary) {
                       limits.Format(), PrimaryLimits::Parse);
 }
 
+TEST(ReleaseFormats, ReportOfLevel2) {
+  NodeReport report = ReportOfLevel1();
+  report.feature_level = 2;
+  report.logins = Logins{{{kC, {BootId(50), LoginOutcome::kDenied, true, false, "error"}}}, true};
+  report.received_record = {Timeline(51), Lsn(52)};
+  report.backlog = true;
+  ExpectReleaseFormat("node_report_level_2.bin", report, Encode(report), DecodeNodeReport);
+}
+
 }  // namespace
 }  // namespace pgquorum::failover::release

@@ -1,30 +1,19 @@
-// What routers, WAL senders and shard groups send, and what nodes gossip, as release 0.2.0 wrote
-// it.
+// What routers, WAL senders and shard groups send, and what nodes gossip, as the releases wrote it.
 #include <gtest/gtest.h>
 
 #include <string>
 
 #include "base/test/release_golden.h"
 #include "monitoring/alerts/sender.h"
-#include "router/control.h"
+#include "cluster/policy/cache_policy.h"
+#include "cluster/policy/config_drift.h"
+#include "cluster/test/release_router.h"
 #include "sharding/branch.h"
 #include "cluster/stats/node_stats.h"
 #include "cluster/stream/wal_codec.h"
 
 namespace pgquorum::router::release {
 namespace {
-
-template <typename T>
-void ExpectValue(const std::string& name, const T& value) {
-  ExpectReleaseCodec("router_" + name + ".bin", value, Encode<T>, Decode<T>);
-}
-
-template <typename T>
-void ExpectMessage(const std::string& name, Topic topic, const T& value) {
-  ExpectReleaseCodec(
-      "router_" + name + ".bin", value, [topic](const T& v) { return ControlBody(topic, v); },
-      [](std::string_view body) { return Decode<T>(body.substr(1)); });
-}
 
 TEST(ReleaseFormats, RouterLogin) {
   const ClientInfo client{"app", "shop", "10.0.0.9", true, false, "common", "CN=common"};
@@ -116,6 +105,29 @@ TEST(ReleaseFormats, Gossip) {
   load.memory[stats::Component::kFusionRedo] = {36, 37, 38, 39};
   EXPECT_TRUE(stats::DecodeNodeStats(ExpectReleaseBytes("gossip_stats.bin", stats::Encode(load))) ==
               load);
+}
+
+TEST(ReleaseFormats, CachesOfThePrimary) {
+  const auto encode = [](const auto& value) { return caches::Encode(value); };
+  const caches::CountsStamp stamp{11, 12, 1};
+  EXPECT_TRUE(caches::DecodeStamp(ExpectReleaseBytes("gossip_row_counts.bin", encode(stamp))) ==
+              stamp);
+  EXPECT_EQ(caches::DecodeSliceRequest(
+                ExpectReleaseBytes("cache_slice_request.bin", caches::SliceRequest(11))),
+            11U);
+  ExpectReleaseCodec("row_counts.bin", caches::RowCounts{stamp, {{13, 14, 15, 16, 17, 18}}}, encode,
+                     caches::DecodeRowCounts);
+  ExpectReleaseCodec("cache_slice.bin", caches::Slice{11, {{12, 13, 14, 1, 15, 2}}}, encode,
+                     caches::DecodeSlice);
+  ExpectReleaseCodec("gossip_warmth.bin", caches::Warmth{12, 11}, encode, caches::DecodeWarmth);
+}
+
+TEST(ReleaseFormats, ConfigurationOfANode) {
+  const drift::NodeConfig config{{{"work_mem", {{"8MB", "digest"}, true, false, true}}},
+                                 {{"rule", "of the rule"}},
+                                 {{"map", "of the map"}}};
+  EXPECT_TRUE(drift::DecodeNodeConfig(
+                  ExpectReleaseBytes("node_config.bin", drift::Encode(config))) == config);
 }
 
 }  // namespace

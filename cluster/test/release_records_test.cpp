@@ -1,4 +1,4 @@
-// A record of each kind in the Raft log, as release 0.2.0 wrote it. A file holds the whole command,
+// A record of each kind in the Raft log, as the releases wrote it. A file holds the whole command,
 // so it pins the space and the key as well as the value.
 #include <gtest/gtest.h>
 
@@ -9,8 +9,10 @@
 #include "monitoring/alerts/catalog.h"
 #include "backup/archive/progress.h"
 #include "backup/records.h"
+#include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/expected_nodes.h"
 #include "cluster/failover/failover_attempts.h"
+#include "cluster/failover/failover_lag.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/failover/node_records.h"
@@ -265,6 +267,84 @@ TEST_F(ReleaseRecords, BackupsAndJobs) {
                      backup::Decode<WorkOrder>);
   ExpectReleaseCodec("backup_report.bin", report, backup::Encode<WorkReport>,
                      backup::Decode<WorkReport>);
+}
+
+TEST_F(ReleaseRecords, WalPositionsAndDepartureOfThePrimary) {
+  ASSERT_TRUE(log().Apply(SetSetting{"pgquorum.fencing_method", "power_management"}).status.ok());
+  ASSERT_TRUE(log().Apply(SetSetting{"pgquorum.replication_mode", "async"}).status.ok());
+  PeerViews peers;
+  for (const NodeId node : {kA, kB, kC}) {
+    peers[node].report.emplace().feature_level = 2;
+  }
+  NodeReport& primary = peers[kA].report.value();
+  primary.boot = state().appointment().boot;
+  primary.pg = PgState::kPrimary;
+  primary.history.end = Lsn(uint64_t{11} << 32);
+  const CoordinatorInputs in = WithoutRaft(state(), peers, 0);
+  Replay("primary_end", RecordPrimaryEnd(in).value());
+  Replay("primary_progress", RecordProgress(in).value());
+  EXPECT_FALSE(RecordProgress(in));
+  EXPECT_TRUE(LagsTooFar(WithoutRaft(state(), {}, 0), Lsn(1)));
+
+  log().RevokeIt();
+  Replay("departure", PutDeparture(state(), peers, false).value());
+  EXPECT_EQ(RecordedDeparture(state(), kA), Departure::kFailed);
+}
+
+TEST_F(ReleaseRecords, PhysicalFailoverSlot) {
+  const slots::PhysicalSlots slots = {{"barman", Lsn(11)}};
+  Replay("failover_slot_physical", slots::NextWrite(records(), {}, slots).value());
+  EXPECT_TRUE(slots::RecordedPhysicalSlots(records()) == slots);
+}
+
+TEST_F(ReleaseRecords, Reminders) {
+  alerts::Rule rule{"lag", alerts::Condition::Parse("replication.lag_ms > 1000").value()};
+  rule.repeat_interval_ms = 60'000;
+  alerts::Alert alert;
+  alert.id = 11;
+  alert.rule = rule.name;
+  alert.state = alerts::State::kFiring;
+  alert.deliveries = {{"webhook:hook", {}, 12, 13, 14}};
+  Replay("alert_rule_with_reminders", alerts::kRuleSpace, rule.name, Encode(rule));
+  Replay("alert_with_reminders", alerts::kAlertSpace, alerts::IdText(alert.id), Encode(alert));
+  alerts::Catalog catalog;
+  catalog.Refresh(records());
+  EXPECT_EQ(catalog.rules.at("lag").repeat_interval_ms, rule.repeat_interval_ms);
+  EXPECT_TRUE(catalog.alerts.at(alert.id) == alert);
+}
+
+TEST_F(ReleaseRecords, SecondRepositoryAndClusterDescription) {
+  const backup::Repository repository{11, "/backups", "main-4d", false, "/second", true};
+  Replay("backup_two_repositories", backup::kConfigSpace, backup::kRepositoryKey,
+         backup::Encode(repository));
+  Replay("backup_change_of_two", backup::kConfigSpace, backup::kChangeKey,
+         backup::Encode(backup::RepositoryChange{repository, "refusal"}));
+  Replay("backup_leader", backup::kConfigSpace, backup::kLeaderKey, "2");
+  const backup::BackupState read(records());
+  EXPECT_TRUE(read.repository == repository && read.change.value().repository == repository);
+
+  const backup::ClusterDescription description{{{"pgquorum.minimum_acks", "1"}},
+                                               {{"parameter", {{"work_mem", "8MB"}}}},
+                                               12,
+                                               {{"before", {Lsn(13), 14, true}}},
+                                               15};
+  EXPECT_TRUE(backup::UnsealDescription(ExpectReleaseBytes(
+                  "backup_description.bin", backup::SealDescription(description))) == description);
+  ExpectReleaseBytes("backup_file_names.txt",
+                     backup::DescriptionFileName(11, Lsn(12)) + "\n" +
+                         backup::TimelineMark{Timeline(14), Timeline(13)}.FileName() + "\n");
+
+  backup::WorkOrder order;
+  order.repository = repository;
+  order.stall_timeout_us = 16;
+  order.description = description;
+  order.described_since = Lsn(17);
+  backup::WorkReport report;
+  report.unchanged_until_us = 18;
+  ExpectReleaseCodec("backup_order_with_description.bin", order, backup::Encode<backup::WorkOrder>,
+                     backup::Decode<backup::WorkOrder>);
+  ExpectReleaseCodec("backup_report_with_time.bin", report, backup::Encode<backup::WorkReport>,
+                     backup::Decode<backup::WorkReport>);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "multimaster/change/record.h"
 #include "multimaster/conflict/kept.h"
 #include "multimaster/conflict/marks.h"
+#include "multimaster/crdt/tally.h"
 
 #include "base/pure.h"
 
@@ -128,6 +129,22 @@ TEST(ReleaseFormats, ColumnTimestamps) {
   std::vector<Stamp> read(stamps.size());
   ASSERT_TRUE(DecodeMarks(ExpectReleaseBytes("column_timestamps.bin", bytes), At(9), read));
   EXPECT_EQ(read, stamps);
+}
+
+TEST(ReleaseFormats, CountersAndChangesWithoutAKey) {
+  const std::string tally = ExpectReleaseBytes(
+      "tally.bin", crdt::Tally::Started(SiteId(2), crdt::Decimal::Parse("1.5").value()).Encode());
+  EXPECT_EQ(crdt::Tally::Decode(tally).value().Encode(), tally);
+  Knowledge counted = FullKnowledge();
+  counted.tallies = {Value::Null(), Value::Of(tally)};
+  const Image old = {Value::Of("old")};
+  const std::vector<Record> records = {
+      RowRecord{Operation::kUpdate, 7, counted, {Value::Of("1"), Value::Of("1.5")}},
+      RelationRecord{8, "public", "log", {{"note", false}}},
+      RowRecord{Operation::kUpdate, 8, {At(5), {}, {}, {}, old}, {Value::Of("new")}},
+      RowRecord{Operation::kDelete, 8, {At(5), {}, {}, {}}, old},
+      RowRecord{Operation::kInsert, 9, {}, {}}};
+  EXPECT_TRUE(Decoded(ExpectReleaseBytes("records_with_tallies.bin", Batched(records))) == records);
 }
 
 }  // namespace

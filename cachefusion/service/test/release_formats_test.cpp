@@ -1,4 +1,4 @@
-// The roster, the interconnect and the archived redo of instances, as release 0.2.0 wrote them.
+// The roster, the interconnect and the archived redo of instances, as the releases wrote them.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -104,6 +104,11 @@ TEST(ReleaseFormats, ArchivedRedo) {
                                                       {{Incarnation(15), RedoAddress(16)}},
                                                       {{Incarnation(17), RedoAddress(18)}},
                                                       {{kTwo, control}}});
+}
+
+TEST(ReleaseFormats, ArchivedCutWithAVisibilityMap) {
+  ExpectShipment("fusion_archive_cut_with_map.bin",
+                 ClusterCut{11, 12, 13, Incarnation(14), {}, {}, {}, true});
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 #include "cachefusion/storage/double_write.h"
 #include "cachefusion/storage/format.h"
 #include "cachefusion/storage/locations.h"
+#include "cachefusion/storage/mount_probe.h"
 #include "cachefusion/storage/redo_hold.h"
 
 namespace pgquorum::fusion::release {
@@ -96,6 +97,22 @@ TEST(ReleaseFormats, PageWithAHotChain) {
   EXPECT_EQ(FindHotChainFault(page.bytes), "");
   EXPECT_TRUE(std::ranges::equal(HotChain(page.bytes, 1).members(), std::vector<SlotNumber>{2, 3}));
   EXPECT_EQ(StateOfSlot(page.bytes, 4), SlotState::kDead);
+}
+
+TEST(ReleaseFormats, ControlSectorWithAVisibilityMap) {
+  ExpectReleaseCodec("fusion_control_v6.bin",
+                     ControlState{11, 12, Incarnation(13), RedoAddress(kFirstRedoAddress + 16),
+                                  true, 17, 18, 15, true},
+                     EncodeControl, DecodeControl);
+}
+
+// A member's offer, and the first turn of a joiner.
+TEST(ReleaseFormats, MailboxOfTheMountProbe) {
+  MemoryFileSystem fs;
+  MountProbe probe(fs, "storage", 2, 11);
+  ASSERT_TRUE(fs.MakeDirectory("storage").ok() && probe.Offer().ok());
+  EXPECT_EQ(probe.Ask(3, 12).value(), ProbeResult::kPending);
+  ExpectReleaseBytes("fusion_mailbox.bin", fs.Content("storage/mailbox-2"));
 }
 
 }  // namespace

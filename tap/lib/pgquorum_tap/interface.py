@@ -73,8 +73,10 @@ BACKUP_COMMANDS = (
     "backup list --repository {repository}", "backup windows --repository {repository}", "backup mine --repository {repository}",
     "restore --repository {repository} --data {home}/copy --dry-run", "restore --input {home}/file --data {home}/copy --dry-run",
     "backup verify --no-wait --url {url}")
+MEMBER_COMMANDS_SINCE_0_3_0 = ("config set-hba {hba} --dry-run",)
+BACKUP_COMMANDS_SINCE_0_3_0 = ("backup pins --url {url}",)
 UNLISTED_PARAMETERS = ("all", "default_with_oids", "is_superuser", "role", "seed", "session_authorization")  # PostgreSQL's
-DOCUMENTS = ("/api/v1/health", "/cluster", "/metrics/observability", "/patroni")
+DOCUMENTS = ("/api/v1/health", "/cluster", "/config", "/metrics/observability", "/patroni")
 CRDT_VALUES = {"g_counter": "1", "pn_counter": "1", "g_set": "ARRAY['a']", "two_p_set": "ARRAY['a']", "or_set": "ARRAY['a']",
                "lww_register": "'a'::text", "mv_register": "'a'::text"}
 
@@ -168,7 +170,7 @@ def _routes(cluster, source):
             answer = web.request(node, path)
             if answer.status != 404:
                 yield f"{path} answers {answer.status} on a {role}"
-            if path in DOCUMENTS:
+            if path in DOCUMENTS and answer.status != 404:
                 yield from _key_paths(answer.json(), f"{path} on a {role} ")
 
 
@@ -181,15 +183,21 @@ def _await_figures(cluster):
                  f"{node} has the figures of all nodes")
 
 
+def _is_after_0_2_0(cluster):
+    return not cluster.value("SELECT system.version()").startswith(("0.1.0", "0.2.0"))
+
+
 def _lists_since_0_2_0(cluster, source):
     _await_figures(cluster)
     primary, standby = cluster.await_primary(), cluster.standbys()[0]
-    places = {"standby": standby, "port": free_ports(1), "later": cluster.value("SELECT (current_date + 7)::text")}
+    places = {"standby": standby, "port": free_ports(1), "later": cluster.value("SELECT (current_date + 7)::text"),
+              "hba": cluster.nodes[primary].data / "pg_hba.conf"}
+    commands = MEMBER_COMMANDS + (MEMBER_COMMANDS_SINCE_0_3_0 if _is_after_0_2_0(cluster) else ())
     metrics = await_metrics(cluster.nodes[primary], lambda scrape: scrape.samples, "it has metrics")
     return {"metrics": {f"{name} {kind}" for name, kind, _ in metrics.declared},
             "routes": set(_routes(cluster, source)),
             "setting_names": {line for (line,) in cluster.sql(CLUSTER_SETTINGS)} | set(_setting_keys(cluster, source)),
-            "member_json_keys": {key for command in MEMBER_COMMANDS
+            "member_json_keys": {key for command in commands
                                  for key in _command_keys(command, "--url", cluster.node_url(primary), **places)}}
 
 
@@ -206,10 +214,14 @@ def describe_cluster(test, source=ROOT):
 def describe_backups(test):
     cluster = test.cluster(BackedUp, fresh=True, nodes=1).configure()  # release 0.2.0 takes none with an own certificate
     cluster.sql("CREATE TABLE mined ()")
+    commands = BACKUP_COMMANDS
+    if _is_after_0_2_0(cluster):
+        cluster.sql("SELECT system.create_restore_point('kept', pinned => true)")
+        commands += BACKUP_COMMANDS_SINCE_0_3_0
     cluster.archive_all()
     places = {"url": cluster.url(), "data": cluster.nodes["node1"].data, "home": cluster.home,
               "repository": cluster.repository}
-    return {"backup_json_keys": {key for command in BACKUP_COMMANDS for key in _command_keys(command, **places)}}
+    return {"backup_json_keys": {key for command in commands for key in _command_keys(command, **places)}}
 
 
 def describe_headers(source=ROOT):

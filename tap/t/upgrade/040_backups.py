@@ -4,7 +4,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import error_of, query_copy, write_secrets
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_promotable
-from pgquorum_tap.upgrade import UpgradableBackedUp, release_installation, using
+from pgquorum_tap.upgrade import RELEASE, UpgradableBackedUp, release_installation, using
 
 STEPS = "SELECT array_agg(step ORDER BY step) FROM steps"
 
@@ -73,4 +73,5 @@ def new_repositories_wait_for_the_last_node(test):
     cluster.await_status("ok")
 
 
-main(a_repository_is_restored_and_continued, a_sealed_file_is_restored, new_repositories_wait_for_the_last_node)
+main(a_repository_is_restored_and_continued, a_sealed_file_is_restored,
+     *([new_repositories_wait_for_the_last_node] if RELEASE == "0.2.0" else []))

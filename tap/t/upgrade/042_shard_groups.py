@@ -5,7 +5,7 @@ import contextlib
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sharding import Bank, Session
 from pgquorum_tap.topology import refused
-from pgquorum_tap.upgrade import UpgradableCluster, UpgradableSharded
+from pgquorum_tap.upgrade import RELEASE, UpgradableCluster, UpgradableSharded
 
 WAITING = "SELECT bool_or(status = 'moving' AND progress = 99) FROM system.rebalancing_status"
 JOINED = """SET distributed_query_threshold = 0;
@@ -85,7 +85,7 @@ def upgrade_in_order(test, *names):
                 assert not server.runs_release("node1")
             documents_pass(cluster)
             batches_and_locks_hold(cluster)
-            if server is cluster and server is servers[0]:
+            if server is cluster and server is servers[0] and RELEASE == "0.2.0":
                 rare_documents_are_refused(cluster)
                 text_search_stays_at_the_coordinator(cluster)
         for name, server in zip(names, servers):
@@ -109,7 +109,8 @@ def a_query_is_split_over_the_standbys_of_its_version(test):
     cluster.sql("CREATE TABLE events AS SELECT generate_series(1, 20000) id; ANALYZE events")
     query = "SELECT /*+ PARALLEL(3) */ count(*), sum(id) FROM events"
 
-    def expect_split(standbys):
+    def expect_split(of_its_version):
+        standbys = of_its_version if RELEASE == "0.2.0" else 2  # later releases take each other's ranges
         cluster.await_caught_up()
         wait_for(lambda: [scan["Standbys"] for scan in Session(cluster).scans(query)] == [standbys], f"{standbys} take part")
         assert cluster.sql(query) == [(20000, 200010000)]

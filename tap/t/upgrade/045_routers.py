@@ -6,7 +6,7 @@ from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_promotable
 from pgquorum_tap.protocol import query
-from pgquorum_tap.upgrade import UpgradableRouted, copy_installation, install_over, release_installation
+from pgquorum_tap.upgrade import RELEASE, UpgradableRouted, copy_installation, install_over, release_installation
 
 
 class Client:
@@ -93,10 +93,11 @@ def an_outcome_needs_a_new_router_and_two_new_servers(test):
         cluster.start(old)
         return errors
 
-    assert errors_after_a_kill("node2") == {"node2": "08007", "node3": "08007"}  # an old server marks nothing
-    assert errors_after_a_kill("node1") == {"node1": "40001", "node3": "08007"}  # an old router does not ask
+    beside_release = "08007" if RELEASE == "0.2.0" else "40001"  # the comments are about 0.2.0, which knows no outcomes
+    assert errors_after_a_kill("node2") == {"node2": beside_release, "node3": beside_release}  # an old server marks nothing
+    assert errors_after_a_kill("node1") == {"node1": "40001", "node3": beside_release}  # an old router does not ask
     assert cluster.runs_release("node3")
-    assert errors_after_a_kill("node3") == {"node2": "08007", "node3": "08007"}  # an old server cannot answer
+    assert errors_after_a_kill("node3") == {"node2": beside_release, "node3": beside_release}  # an old server cannot answer
 
 
 main(routers_and_servers_differ_in_version, an_outcome_needs_a_new_router_and_two_new_servers)

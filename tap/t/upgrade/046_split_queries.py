@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""A primary does the ranges of standbys that run the other version, since release 0.2.0 carries no settings."""
+"""A primary shares a query with upgraded standbys, unless it runs release 0.2.0, which carries no settings."""
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sharding import Session
-from pgquorum_tap.upgrade import UpgradableCluster
+from pgquorum_tap.upgrade import RELEASE, UpgradableCluster
 
 ROUNDED = "SELECT /*+ PARALLEL(2) */ level::text, count(*) FROM readings GROUP BY 1"
 
@@ -18,7 +18,7 @@ def the_answer_is_that_of_one_server(test):
         assert session(ROUNDED) == [("0.3", 5000)]
 
     cluster.upgrade_in_service(*cluster.standbys())
-    check(0)
+    check(0 if RELEASE == "0.2.0" else 1)
     cluster.upgrade_the_rest()
     check(1)
 
