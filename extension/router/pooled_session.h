@@ -8,6 +8,7 @@
 extern "C" {
 #include "access/xact.h"
 #include "executor/execdesc.h"
+#include "nodes/parsenodes.h"
 }
 
 namespace pgquorum::router::server {
