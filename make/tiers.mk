@@ -8,11 +8,12 @@ CHECK_PARTS = site check-libraries check-regress check-tap
 check: deps
 	@$(RUN_PARTS) $(if $(PARTS),temp-install $(PARTS),lint temp-install $(CHECK_PARTS))
 
-# The unit tests that were rebuilt since they last passed, and the TAP files of the areas that differ from BASE (default: the
-# upstream branch, or else the last commit).
+# The unit tests that were rebuilt since they last passed; the syntax on other versions, and the TAP files, of what differs from
+# BASE (default: the upstream branch, or else the last commit).
 check-quick: deps
 	@areas=$$(scripts/changed-areas $(BASE)) && \
-	ONLY_REBUILT=yes TAP_AREAS=$$areas $(RUN_PARTS) lint temp-install check-libraries check-regress $${areas:+check-tap}
+	ONLY_REBUILT=yes TAP_AREAS=$$areas $(RUN_PARTS) lint temp-install check-syntax check-libraries check-regress \
+		$${areas:+check-tap}
 
 # Every target check-NAME is a part of the long tier, unless it is in COMPOSITE_CHECKS: those only run other parts, or are
 # run by one. Parts that a pattern rule makes are in PATTERN_PARTS.

@@ -3,9 +3,9 @@ VERSIONS ?= 16 17 18
 
 VERSION_PARTS = $(addprefix check-version-,$(VERSIONS))
 PATTERN_PARTS += $(VERSION_PARTS)
-COMPOSITE_CHECKS += check-versions check-server
+COMPOSITE_CHECKS += check-versions check-server check-syntax
 
-.PHONY: check-versions check-server
+.PHONY: check-versions check-server check-syntax
 check-versions:
 	@$(RUN_PARTS) $(VERSION_PARTS)
 
@@ -15,3 +15,8 @@ check-version-%: deps
 # The parts of `make check` that depend on the server.
 check-server:
 	@$(RUN_PARTS) temp-install check-exports check-regress check-tap
+
+# The server's files that differ from BASE, with the headers of those versions that are installed.
+check-syntax: $(if $(INSTALLED),,product)
+	@files=$$(scripts/changed-files $(BASE)) && \
+	if [ -n "$$files" ]; then VERSIONS="$(VERSIONS)" scripts/check-syntax $(BUILD) $$files; fi
