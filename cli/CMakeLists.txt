@@ -17,8 +17,8 @@ pgquorum_pure_library(pgquorum_cli_sealed backup/sealed_file.cpp backup/secrets.
 pgquorum_test(cli_sealed_test test/release_formats_test.cpp test/sealed_file_test.cpp upgrade/upgrade_record.cpp
               LIBS pgquorum_cli_sealed)
 pgquorum_fuzzer(sealed_file_fuzzer fuzz/sealed_file_fuzzer.cpp LIBS pgquorum_cli_sealed)
-file(GLOB CLI_SOURCES CONFIGURE_DEPENDS main.cpp backup/*.cpp cluster/*.cpp common/*.cpp config/*.cpp doctor/doctor_verb.cpp grammar/*.cpp
-     node/*.cpp sandbox/*.cpp setup/*.cpp upgrade/*.cpp)
+file(GLOB CLI_SOURCES CONFIGURE_DEPENDS main.cpp backup/*.cpp cluster/*.cpp common/*.cpp config/*.cpp doctor/doctor_verb.cpp
+     doctor/stored_logins.cpp grammar/*.cpp node/*.cpp sandbox/*.cpp setup/*.cpp upgrade/*.cpp)
 list(FILTER CLI_SOURCES EXCLUDE REGEX "/(sealed_file|secrets|config_(text|file|carry)|force_plan|state_mover|files|console).cpp$")
 if(NOT PGQUORUM_PURE_ONLY)
   add_executable(pgquorum_cli ${CLI_SOURCES})

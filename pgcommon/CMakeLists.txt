@@ -12,4 +12,5 @@ pgquorum_pg_library(pgquorum_shmem request_queue.cpp router_memory.cpp send_buff
 pgquorum_pg_library(pgquorum_guc guc.cpp LIBS pgquorum_shmem)
 pgquorum_pg_library(pgquorum_calls internal_function.cpp query_hint.cpp rows.cpp LIBS pgquorum_guc pgquorum_fusion_service)
 # For the modules that link libpq.
-pgquorum_pg_library(pgquorum_remote remote/cancel.cpp remote/connection.cpp remote/conninfo.cpp LIBS pq)
+pgquorum_pg_library(pgquorum_remote remote/cancel.cpp remote/connection.cpp remote/conninfo.cpp remote/restricted_login.cpp
+                    LIBS pq)

@@ -6,6 +6,7 @@ from typing import Any
 from pgquorum_tap import instances, routing, sharding, sites, stock
 from pgquorum_tap.backup import require_pgbackrest
 from pgquorum_tap.cluster import NOT_YET, Cluster
+from pgquorum_tap.passwords import PASSWORD, ask_for_password
 from pgquorum_tap.waiting import wait_for
 
 from . import compare
@@ -252,8 +253,10 @@ class Sites(Setup):
     def prepare(self) -> None:
         for node in self.writers():  # the extension is not in public, which each script gets anew
             self.admin(node).rows(f"""{ROLES}; DROP EXTENSION IF EXISTS pgquorum; CREATE EXTENSION pgquorum SCHEMA pg_catalog;
-                                      CREATE ROLE site LOGIN IN ROLE pgquorum_site, {OWNER}; {EMPTY}""")
-        first, second = (conninfo(cluster, "site") for cluster in self.clusters())
+                                      CREATE ROLE site LOGIN PASSWORD '{PASSWORD}' IN ROLE pgquorum_site, {OWNER}; {EMPTY}""")
+        for cluster in self.clusters():
+            ask_for_password(cluster, "site")
+        first, second = (f"{conninfo(cluster, 'site')} password={PASSWORD}" for cluster in self.clusters())
         self.admin().rows(f"SELECT system.create_replication_group('{sites.GROUP}')")
         self.admin("site2").rows(f"SELECT system.join_replication_group('{sites.GROUP}', '{first}', '{second}')")
         self.await_service()

@@ -137,6 +137,13 @@ Finding Ports(const Facts& facts) {
                 "Stop that program (ss -ltnp names it), or choose another port.");
 }
 
+Finding ConnectionStrings(const Facts& facts) {
+  return NoneOf(facts.privileged_logins, Level::kWarning,
+                "none relies on the server's identity or files",
+                "Unless a superuser chose these, replace them with system.alter_shard_group() or "
+                "system.set_site_conninfo().");
+}
+
 Finding VirtualIp(const Facts& facts) {
   if (facts.cluster_settings.ok() &&
       SettingOf(facts.cluster_settings.value(), "pgquorum.virtual_ip").empty()) {
@@ -351,6 +358,7 @@ std::vector<Rule> ClusterRules() {
           {"backups", OnPrimaryCluster<Backups>},
           {"cache-fusion", CacheFusion},
           {"disaster-recovery", DisasterRecovery},
+          {"connection-strings", ConnectionStrings},
           {"configuration-drift", Drift}};
 }
 

@@ -8,6 +8,7 @@
 #include <sys/sysmacros.h>
 
 #include "cli/doctor/rules.h"
+#include "cli/doctor/stored_logins.h"
 #include "cli/common/await.h"
 #include "cli/common/files.h"
 #include "cli/common/nodes.h"
@@ -397,6 +398,7 @@ Result<doctor::Facts> GatherFacts(const Arguments& arguments) {
           : Result<std::string>(backups.value().front());
   facts.absent_instances = AskNames(connection, kAbsentInstances);
   facts.region_problems = AskRegionProblems(connection);
+  facts.privileged_logins = doctor::AskPrivilegedLogins(connection);
   GatherDrift(connection, facts);
   facts.machine =
       arguments.target.data.empty()

@@ -69,7 +69,8 @@ struct Facts {
   Result<double> round_trip_ms = NotGathered();  // the slowest between two data voters
   bool failover_blocked = false;                 // by the limit of attempts
   Result<Names> fencing_problems = NotGathered();
-  Result<Names> taken_ports = NotGathered();  // "node2: another program has port …"
+  Result<Names> taken_ports = NotGathered();        // "node2: another program has port …"
+  Result<Names> privileged_logins = NotGathered();  // "site 2 of database shop has no password"
   Result<Names> virtual_ip_problems = NotGathered();
   Result<Names> notifying_conditions = NotGathered();  // of the alert rules that notify somebody
   Result<Names> delivery_problems = NotGathered();

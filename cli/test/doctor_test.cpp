@@ -35,7 +35,7 @@ Facts Exemplary() {
   facts.archive_problem = std::string();
   facts.backup_problem = std::string();
   facts.absent_instances = facts.taken_ports = Names();
-  facts.region_problems = facts.drift = Names();
+  facts.region_problems = facts.drift = facts.privileged_logins = Names();
   facts.machine = Machine{3000, 0.5, false, false, 2};
   return facts;
 }
@@ -103,6 +103,7 @@ std::vector<Flaw> ClusterFlaws() {
       {"firing-alerts", kWarning, [](Facts& f) { f.firing_alerts = Names{"lag"}; }},
       {"alert-delivery", kWarning, [](Facts& f) { f.delivery_problems = Names{"slack"}; }},
       {"ports", kFailure, [](Facts& f) { f.taken_ports = Names{"b: port 8008"}; }},
+      {"connection-strings", kWarning, [](Facts& f) { f.privileged_logins = Names{"site 2"}; }},
       {"virtual-ip", kFailure,
        [](Facts& f) {
          f.cluster_settings.value()["pgquorum.virtual_ip"] = "10.0.2.100";

@@ -10,6 +10,7 @@
 #include "extension/sharding/standby/revocation.h"
 #include "extension/sharding/table/access_method.h"
 #include "pgcommon/exact_text.h"
+#include "pgcommon/remote/restricted_login.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -149,7 +150,7 @@ PGQUORUM_FUNCTION(pgquorum_ask_group) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_normal_conninfo) {
-  List* options = remote::ParseConninfo(TextArgument(fcinfo, 0));
+  List* options = remote::ParseConninfo(remote::ConninfoOfCaller(TextArgument(fcinfo, 0)));
   return TextOrNull(fcinfo, options == NIL ? nullptr : remote::FormatConninfo(options));
 }
 

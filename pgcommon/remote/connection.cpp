@@ -17,6 +17,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/remote/cancel.h"
 #include "pgcommon/remote/conninfo.h"
+#include "pgcommon/remote/restricted_login.h"
 #include "pgcommon/stopwatch.h"
 
 namespace pgquorum::remote {
@@ -199,6 +200,10 @@ bool Connection::TryOpen(const Login& login, StringInfo failures) {
         appendStringInfoString(failures, "timeout expired\n");
         left = list_concat(OtherAddressesOf(connection_), left);
       }
+    } else if (!used_password() && IsRestricted(host)) {
+      appendStringInfoString(failures,
+                             "the server did not ask for the password, which it must unless a "
+                             "superuser gave the connection string: see its pg_hba.conf\n");
     } else if (!SetUp(login, hosts.timeout_ms)) {
       appendStringInfo(failures, "%s\n", ErrorMessage(result_));
     } else {

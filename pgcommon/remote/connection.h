@@ -24,6 +24,7 @@ inline constexpr long kForever = LONG_MAX;
 
 struct Login {
   // Each host of a list is tried once, with its own connect_timeout. Its `options` do not count.
+  // With a restricted string, a host that asks for no password is skipped (restricted_login.h).
   const char* conninfo = "";
   pinned::Groups settings = pinned::kOwnStatements;
   const char* options = "";                // more, which outrank those
@@ -84,6 +85,7 @@ class Connection {
   State state() const { return state_; }
   bool is_open() const { return state_ != State::kClosed; }
   bool succeeded() const;
+  bool used_password() const { return PQconnectionUsedPassword(connection_) != 0; }
   PGTransactionStatusType transaction_status() const { return PQtransactionStatus(connection_); }
   // Of those that the server reports, or null.
   const char* Parameter(const char* name) const { return PQparameterStatus(connection_, name); }

@@ -213,9 +213,10 @@ COMMENT ON FUNCTION system.create_replication_group(text, text, integer, integer
 -- ---- joining ---------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.add_site(group_name text, id integer, site_conninfo text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   PERFORM pgquorum_internal.own_group(group_name);
+  site_conninfo := pgquorum_internal.conninfo_of_caller(site_conninfo);
   PERFORM pgquorum_internal.forget_earlier_join(site_conninfo);
   INSERT INTO pgquorum_internal.replication_site (site_id, conninfo) VALUES (id, site_conninfo);
   RETURN 'added';
@@ -236,6 +237,7 @@ DECLARE
   tables json;
   until timestamptz := clock_timestamp() + '15 seconds';
 BEGIN
+  site_conninfo := pgquorum_internal.conninfo_of_caller(site_conninfo);
   -- A new site often follows the removal of a lost one, whose last changes take a moment. Not under the lock: they need it.
   WHILE EXISTS (SELECT FROM system.replication_lost_sites) AND clock_timestamp() < until LOOP
     PERFORM pg_sleep(0.05);

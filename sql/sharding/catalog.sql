@@ -130,7 +130,7 @@ CREATE FUNCTION pgquorum_internal.ask_group(name text, conninfo text, hosts text
                                             timeout_ms integer DEFAULT 30000) RETURNS text STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_ask_group';
 
--- In keyword form; NULL if it is invalid.
+-- conninfo_of_caller() in keyword form; NULL if it is invalid.
 CREATE FUNCTION pgquorum_internal.normal_conninfo(conninfo text) RETURNS text STRICT
 LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_normal_conninfo';
 -- JSON with id, epoch and lossless_since. Raises unless this is the primary of a cluster.

@@ -1,7 +1,10 @@
 """A group whose schema public is replicated and belongs to an ordinary role. The sites connect without superuser rights."""
 import psycopg2
 
+from .passwords import PASSWORD, ask_for_password
 from .sites import GROUP, Sites
+
+SITE_ROLE = f"CREATE ROLE site LOGIN PASSWORD '{PASSWORD}' IN ROLE pgquorum_site, app"
 
 # Everything that a migration can change, as text that does not depend on the site.
 CATALOG = r"""
@@ -24,12 +27,16 @@ class OwnedSchema(Sites):
     def __init__(self, nodes=2, settings=None, **arguments):
         super().__init__(nodes=nodes, settings={"max_prepared_transactions": 10, "fsync": "off", **(settings or {})}, **arguments)
 
+    def up(self):
+        ask_for_password(super().up(), "site")
+        return self
+
     def address(self, node):
-        return f"{super().address(node)} user=site"
+        return f"{super().address(node)} user=site password={PASSWORD}"
 
     def create_roles(self):
         for node in self.names():
-            self.at(node, "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+            self.at(node, f"CREATE ROLE app LOGIN; CREATE ROLE reader; {SITE_ROLE};"
                           " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
         self.owner_role = "app"
 

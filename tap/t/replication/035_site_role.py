@@ -4,12 +4,12 @@ import json
 
 import psycopg2
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.passwords import PASSWORD, ask_for_password
 from pgquorum_tap.sites import GROUP, Sites
 
-PASSWORD = "made-up"
 TABLES = ("plain", "counted")
-SETUP = """
-CREATE ROLE app; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app; GRANT CREATE ON SCHEMA public TO app;
+SETUP = f"""
+CREATE ROLE app; CREATE ROLE site LOGIN PASSWORD '{PASSWORD}' IN ROLE pgquorum_site, app; GRANT CREATE ON SCHEMA public TO app;
 ALTER ROLE site SET log_statement = 'all';
 CREATE TABLE private (id int PRIMARY KEY);
 SET ROLE app;
@@ -26,6 +26,7 @@ class Restricted(Sites):
 def three_sites(test):
     """The first has rows and deletions when the others join."""
     sites = test.cluster(Restricted, own_roles=True, nodes=3, settings={"max_prepared_transactions": 10, "fsync": "off"})
+    ask_for_password(sites, "site")
     for node in sites.names():
         sites.at(node, SETUP)
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")

@@ -5,6 +5,8 @@ import contextlib
 
 from pgquorum_tap import main, shop
 from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.migrations import SITE_ROLE
+from pgquorum_tap.passwords import PASSWORD, ask_for_password
 from pgquorum_tap.sites import GROUP, Sites
 
 PLAIN = {"shared_preload_libraries": "pg_stat_statements", "wal_level": "replica", "track_commit_timestamp": "off",
@@ -16,7 +18,7 @@ class Application(Sites):
     tables = shop.TABLES
 
     def address(self, node):
-        return f"postgresql://site@127.0.0.1:{self.doors[node].port}/postgres"
+        return f"postgresql://site:{PASSWORD}@127.0.0.1:{self.doors[node].port}/postgres"
 
     def as_owner(self, node, statement):
         with contextlib.closing(self.admin(node)) as connection, connection.cursor() as cursor:
@@ -57,7 +59,8 @@ def site_init_sets_the_parameters(_test, sites):
         sites.stop(node)
         assert "set already" in init(node, "--database", "postgres").stderr
         sites.start(node)
-        sites.at(node, "CREATE EXTENSION pgquorum; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app")
+        sites.at(node, f"CREATE EXTENSION pgquorum; {SITE_ROLE}")
+    ask_for_password(sites, "site")
     kept = "SELECT current_setting('shared_preload_libraries'), current_setting('max_worker_processes')"
     assert sites.at("node1", kept) == [("pg_stat_statements, pgquorum", "40")]
 

@@ -4,7 +4,7 @@ import json
 
 from pgquorum_tap import identifiers, main
 from pgquorum_tap.identifiers import AWKWARD, batches, literal, quote
-from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.migrations import SITE_ROLE, OwnedSchema
 from pgquorum_tap.sites import GROUP
 
 SOURCES = ("sql/replication", "bgworkers/replication", "extension/replication")
@@ -41,7 +41,7 @@ class Table:
 def group_of_one(test):
     sites = test.cluster(OwnedSchema)
     for node in sites.names():
-        sites.at(node, "CREATE ROLE app LOGIN; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+        sites.at(node, f"CREATE ROLE app LOGIN; {SITE_ROLE};"
                        " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
     sites.owner_role = "app"
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}'), system.add_replicated_schema('{GROUP}', 'public')")

@@ -7,7 +7,7 @@ import random
 import psycopg2.errors
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.migrations import SITE_ROLE, OwnedSchema
 from pgquorum_tap.sites import GROUP
 
 SCHEMA = """SET ROLE app;
@@ -25,7 +25,7 @@ def two_of_three_sites(test):
     sites = test.cluster(OwnedSchema, nodes=3)
     sites.outside = {"node3"}
     sites.ready().at("node1", SCHEMA)
-    sites.at("node3", "CREATE ROLE app LOGIN; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+    sites.at("node3", f"CREATE ROLE app LOGIN; {SITE_ROLE};"
                       f" ALTER SCHEMA public OWNER TO app; {SCHEMA}")
     return sites
 

@@ -5,7 +5,7 @@ import itertools
 import re
 
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.migrations import SITE_ROLE, OwnedSchema
 from pgquorum_tap.sites import GROUP
 
 A, B = "node1", "node2"
@@ -357,7 +357,7 @@ def a_joining_site_gets_a_cleared_reference_as_it_was_written(test, _shared):
           (A, "INSERT INTO ticket VALUES (3, 'stays displaced', 3)"),
           (B, "INSERT INTO person VALUES (31, 'same'); UPDATE person SET id = 33 WHERE id = 3"))
     soon(sites, displaced("ticket"), [(3,)])
-    sites.at("node3", "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+    sites.at("node3", f"CREATE ROLE app LOGIN; CREATE ROLE reader; {SITE_ROLE};"
                       " ALTER SCHEMA public OWNER TO app")
     sites.at("node3", f"SELECT system.join_replication_group('{GROUP}', %s, %s, copy_schema => true)",
              (sites.address(A), sites.address("node3")))

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import bindir
-from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.migrations import SITE_ROLE, OwnedSchema
 from pgquorum_tap.sites import GROUP
 
 OWN_SCHEMA = "SET pgquorum.replicate_ddl = off; CREATE SCHEMA IF NOT EXISTS own AUTHORIZATION app"
@@ -214,7 +214,7 @@ def old_rows_and_a_new_site(_test, sites):
     sites.at("node2", "VACUUM FREEZE old")
     at_once(sites, "UPDATE old SET n = n + 1 WHERE id < 3; UPDATE old SET n = NULL WHERE id = 3",
             "UPDATE old SET n = n + 2 WHERE id < 3")
-    sites.at("node3", "CREATE ROLE app LOGIN; CREATE ROLE reader; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+    sites.at("node3", f"CREATE ROLE app LOGIN; CREATE ROLE reader; {SITE_ROLE};"
                       " ALTER SCHEMA public OWNER TO app; GRANT CREATE ON DATABASE postgres TO app")
     sites.at("node3", "SELECT system.join_replication_group(%s, %s, %s, copy_schema => true)",
              (GROUP, sites.address("node2"), sites.address("node3")))

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Seeded IDs while sites join and leave, and while one has the SQL functions of release 0.2.0."""
 from pgquorum_tap import main, wait_for
-from pgquorum_tap.migrations import OwnedSchema
+from pgquorum_tap.migrations import SITE_ROLE, OwnedSchema
 from pgquorum_tap.numbered_tables import ALERTS, assert_no_collision, create, ddl, ids, insert, up_to
 from pgquorum_tap.sites import GROUP
 
@@ -10,7 +10,7 @@ def sites_come_and_go(test):
     """Seeds from before the group count. A joining site keeps out of a reserve, and a departed site's IDs stay taken."""
     sites = test.cluster(OwnedSchema, own_roles=True)
     for node in sites.names():
-        sites.at(node, "CREATE ROLE app LOGIN; CREATE ROLE site LOGIN IN ROLE pgquorum_site, app;"
+        sites.at(node, f"CREATE ROLE app LOGIN; {SITE_ROLE};"
                        " ALTER SCHEMA public OWNER TO app")
     sites.migrate("node1", create("early"), insert("early", 3))
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}');"

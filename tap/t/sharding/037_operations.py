@@ -3,6 +3,7 @@
 import psycopg2.extras
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.passwords import ask_for_password
 from pgquorum_tap.sharding import AdminSession, Session, Sharded, held_move, move_outcome
 
 
@@ -88,8 +89,10 @@ def a_lost_group_is_removed(test, cluster):
         owner.sql(f"CREATE DATABASE {database}")
         Session(owner, dbname=database)("CREATE EXTENSION pgquorum; GRANT CREATE ON SCHEMA public TO PUBLIC")
     dba, app = Session(cluster, user="dba", dbname="shop"), Session(cluster, user="app", dbname="shop")
+    server.sql("CREATE ROLE link LOGIN PASSWORD 'sesame' IN ROLE pgquorum_shard")
+    ask_for_password(server, "link")
     for name in ("one", "two"):
-        dba(f"SELECT system.add_shard_group('{name}', '{server.url()}&dbname={name}&password=sesame')")
+        dba(f"SELECT system.add_shard_group('{name}', '{server.url(user='link')}&dbname={name}&password=sesame')")
     await_audit(cluster, "add_shard_group", "database=shop, name=two")
     assert not cluster.sql("SELECT 1 FROM system.audit_log a WHERE a::text ~ 'sesame'")
     create(app, "events", chunks=4)
