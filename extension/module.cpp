@@ -20,6 +20,7 @@ extern "C" {
 #include "extension/member/access_mode.h"
 #include "extension/member/standby_sequences.h"
 #include "extension/fusion/statements/handlers.h"
+#include "extension/hooks/catalog_guard.h"
 #include "extension/hooks/hooks.h"
 #include "extension/member/handlers.h"
 #include "extension/member/member_tls.h"
@@ -102,4 +103,5 @@ void _PG_init(void) {
   if (member && fusion::server::Configured()) {
     hooks::WrapFunctionsOfInstance();
   }
+  hooks::catalog_guard::WrapFunctions();
 }

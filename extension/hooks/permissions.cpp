@@ -3,8 +3,10 @@
 
 extern "C" {
 #include "executor/executor.h"
+#include "miscadmin.h"
 }
 
+#include "extension/hooks/catalog_guard.h"
 #include "extension/hooks/hooks.h"
 #include "pgcommon/compat_executor.h"
 
@@ -18,6 +20,9 @@ bool OnCheckPermissions(auto... arguments) {
   ListCell* cell = nullptr;
   foreach (cell, compat::CheckedPermissions(arguments...)) {
     const auto* entry = static_cast<compat::Permission*>(lfirst(cell));
+    catalog_guard::CheckAccess(entry->relid,
+                               OidIsValid(entry->checkAsUser) ? entry->checkAsUser : GetUserId(),
+                               entry->requiredPerms);
     // SELECT … FOR UPDATE needs ACL_UPDATE too.
     if ((entry->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || entry->updatedCols != nullptr) {
       Notify<&Handlers::before_table_write>(entry->relid);

@@ -452,12 +452,14 @@ COMMENT ON COLUMN system.replication_conflicts.remote_row IS 'the received row, 
 CREATE VIEW system.replication_dead_letters AS
 SELECT id, failed_at, table_name, operation, remote_site_id, remote_time,
        CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN remote_row END AS remote_row,
-       sqlstate, message, CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN detail END AS detail,
+       sqlstate, CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN message END AS message,
+       CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN detail END AS detail,
        attempts, retry_requested
 FROM pgquorum_internal.dead_letter;
 COMMENT ON VIEW system.replication_dead_letters IS
   'rows from other sites that could not be applied here; the rest of each transaction was applied. This site differs until they '
   'are resolved';
+COMMENT ON COLUMN system.replication_dead_letters.message IS 'it may quote a value; for pgquorum_admin';
 COMMENT ON COLUMN system.replication_dead_letters.attempts IS 'how often it has failed; message and failed_at are of the last time';
 COMMENT ON COLUMN system.replication_dead_letters.retry_requested IS 'it will be tried again in a moment';
 COMMENT ON COLUMN system.replication_dead_letters.remote_row IS 'the received row, or a deletion''s key; for pgquorum_admin';

@@ -56,7 +56,7 @@ BEGIN
       RAISE WARNING 'the rows of key % are at another shard group', quote_literal(key) USING HINT = 'system.rebalance_data() moves them.';
     END IF;
   END IF;
-  PERFORM pgquorum_internal.audit_shard_command('set_residency', relation::text, 'relation=' || relation::text, 'key=' || key,
+  PERFORM pgquorum_internal.audit_shard_command('set_residency', relation::text, 'relation=' || relation::text,
                                                 'shard_groups=' || allowed::text);
 END
 $$;
@@ -64,12 +64,14 @@ COMMENT ON FUNCTION system.set_residency(regclass, text, text[]) IS
   'allows only these shard groups for the rows with this value of the distribution key; NULL removes the rule';
 
 CREATE VIEW system.residency AS
-SELECT relid::regclass AS table_name, r.key, groups AS allowed_groups, chunk AS chunk_id, name AS shard_group,
+SELECT relid::regclass AS table_name, CASE WHEN pg_catalog.pg_has_role('pgquorum_admin', 'USAGE') THEN r.key END AS key,
+       groups AS allowed_groups, chunk AS chunk_id, name AS shard_group,
        name = ANY (groups) AND NOT EXISTS (SELECT FROM pgquorum_internal.shard_move m
                                            WHERE m.chunk = r.chunk AND staged AND target <> ALL (groups)) AS satisfied
 FROM pgquorum_internal.shard_residency r JOIN pgquorum_internal.shard_chunk USING (chunk)
 JOIN pgquorum_internal.shard_group ON id = group_id;
 COMMENT ON VIEW system.residency IS 'the residency rules of this database, and where their rows are';
+COMMENT ON COLUMN system.residency.key IS 'a value of the distribution key; for pgquorum_admin';
 COMMENT ON COLUMN system.residency.satisfied IS 'no other group has the chunk, or a copy from an unfinished move';
 
 REVOKE ALL ON FUNCTION pgquorum_internal.may_hold, pgquorum_internal.check_residency, pgquorum_internal.check_residency_kept FROM PUBLIC;
