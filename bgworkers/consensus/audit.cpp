@@ -2,8 +2,13 @@
 
 #include "pgcommon/pg.h"
 
+#include <algorithm>
+#include <span>
+#include <utility>
+
 #include "bgworkers/consensus/registry.h"
 #include "bgworkers/consensus/wall_clock.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -31,24 +36,22 @@ std::string ActionOf(const shared::RequestArguments& request) {
   }
 }
 
-// A URL may hold a password, or be one.
-bool IsSecret(const std::string& argument) {
-  return argument == "secret" || argument == "password" || argument == "url" || argument == "proxy";
-}
-
-std::string ArgumentsOf(const shared::RequestArguments& request) {
-  std::string text = request.accept_loss != 0 ? "accept_loss=t" : "";
+std::string ArgumentsOf(const shared::RequestArguments& request,
+                        const audit::PlainParameters& plain) {
   const FunctionCall call = CallOf(request);
   if (IsReport(request)) {
     return call.Text("arguments").value_or("");
   }
+  audit::Arguments arguments;
+  if (request.accept_loss != 0) {
+    arguments.emplace_back("accept_loss", "t");
+  }
   for (const auto& [name, value] : call.arguments()) {
     if (name != "timeout" && name != "dry_run") {
-      text.append(text.empty() ? "" : ", ").append(name).append("=");
-      text.append(IsSecret(name) ? "(hidden)" : value);
+      arguments.emplace_back(name, value);
     }
   }
-  return text;
+  return audit::ArgumentsText(ActionOf(request), arguments, plain);
 }
 
 // pgquorum_internal.audit() changes nothing else.
@@ -62,6 +65,20 @@ const RegisteredCommand kAuditCommand("audit", NoteSqlCommand);
 
 }  // namespace
 
+audit::PlainParameters PlainParametersOfServer() {
+  audit::PlainParameters plain;
+  int count = 0;
+  config_generic** settings = compat::AllSettings(&count);
+  for (config_generic* setting : std::span(settings, static_cast<std::size_t>(count))) {
+    if (setting->vartype != PGC_STRING) {
+      std::string name = setting->name;
+      std::ranges::transform(name, name.begin(), pg_ascii_tolower);
+      plain.insert(std::move(name));
+    }
+  }
+  return plain;
+}
+
 failover::AuditEvent AuditEventOf(const shared::RequestArguments& request,
                                   const failover::Change& change) {
   failover::AuditEvent event;
@@ -69,16 +86,19 @@ failover::AuditEvent AuditEventOf(const shared::RequestArguments& request,
   event.user = request.user.view();
   event.client = request.client.view();
   event.action = ActionOf(request);
-  event.arguments = ArgumentsOf(request);
+  const audit::PlainParameters plain = PlainParametersOfServer();
+  event.arguments = ArgumentsOf(request, plain);
   event.change = change;
+  audit::HideSecrets(event, plain);
   return event;
 }
 
 void LogRequest(const shared::RequestArguments& request) {
-  ereport(LOG, (errmsg("pgquorum: \"%s\" at %s asks for %s(%s)", request.user.data,
-                       request.client.empty() ? "[local]" : request.client.data,
-                       ActionOf(request).c_str(),
-                       request.node.empty() ? ArgumentsOf(request).c_str() : request.node.data)));
+  const failover::AuditEvent event = AuditEventOf(request, {});
+  ereport(LOG,
+          (errmsg("pgquorum: \"%s\" at %s asks for %s(%s)", request.user.data,
+                  request.client.empty() ? "[local]" : request.client.data, event.action.c_str(),
+                  request.node.empty() ? event.arguments.c_str() : request.node.data)));
 }
 
 }  // namespace pgquorum::consensus

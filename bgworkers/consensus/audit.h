@@ -2,10 +2,14 @@
 #pragma once
 
 #include "cluster/failover/audit.h"
+#include "cluster/policy/audit_secrets.h"
 #include "pgcommon/shared_state.h"
 
 namespace pgquorum::consensus {
 
+audit::PlainParameters PlainParametersOfServer();
+
+// Without secrets.
 failover::AuditEvent AuditEventOf(const shared::RequestArguments& request,
                                   const failover::Change& change);
 

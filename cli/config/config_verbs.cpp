@@ -31,7 +31,8 @@ constexpr const char* kSavedParts[] = {
     R"(SELECT CASE WHEN value = '********' OR value IS NULL THEN format('-- %s is secret', name)
                    ELSE format('ALTER SYSTEM SET %s = %L;', name, value || coalesce(unit, '')) END
        FROM system.cluster_settings WHERE changed ORDER BY name)",
-    R"(SELECT DISTINCT format('SELECT system.set_parameter(%L, %L);', name, cluster_value)
+    R"(SELECT DISTINCT CASE WHEN cluster_value = '********' THEN format('-- %s is secret', name)
+                            ELSE format('SELECT system.set_parameter(%L, %L);', name, cluster_value) END
        FROM system.cluster_parameters WHERE cluster_value IS NOT NULL ORDER BY 1)",
     R"(SELECT format('SELECT system.set_priority(%L, %s);', node_id, priority)
        FROM system.cluster_members WHERE data_voter ORDER BY node_id)",

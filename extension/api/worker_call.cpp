@@ -11,6 +11,7 @@ extern "C" {
 
 #include "extension/api/cluster.h"
 #include "extension/api/idle_snapshot.h"
+#include "extension/member/commit_gate.h"
 #include "pgcommon/rows.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/port.h"
@@ -128,7 +129,9 @@ Datum CallView(const char* name, FunctionCallInfo fcinfo) {
   if (Memory().boot.mode != shared::Mode::kMember) {
     return 0;
   }
-  shared::RowReader reader(shmem::FetchRows(BuildRequest(shared::Verb::kView, name, fcinfo)));
+  shared::RequestArguments request = BuildRequest(shared::Verb::kView, name, fcinfo);
+  AddArgument(request, "for_administrator", commit_gate::IsAdministrator() ? "t" : "f");
+  shared::RowReader reader(shmem::FetchRows(request));
   MemoryContext row_context =
       AllocSetContextCreate(CurrentMemoryContext, "pgquorum view row", ALLOCSET_SMALL_SIZES);
   MemoryContext caller = MemoryContextSwitchTo(row_context);

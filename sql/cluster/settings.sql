@@ -49,7 +49,7 @@ SELECT p.node_id, p.name, p.cluster_value, p.configured_value, p.setting, s.unit
 FROM pgquorum_internal.parameters() p LEFT JOIN pg_catalog.pg_settings s ON lower(s.name COLLATE "C") = p.name;
 COMMENT ON VIEW system.cluster_parameters IS
   'for each data node: the parameters of system.set_parameter(), those that wait for a restart, and the five that a standby needs at least as high as the primary';
-COMMENT ON COLUMN system.cluster_parameters.cluster_value IS 'as given to system.set_parameter(); NULL if it is not set for the cluster';
+COMMENT ON COLUMN system.cluster_parameters.cluster_value IS 'as given to system.set_parameter(); NULL if it is not set for the cluster; secrets are asterisks outside pgquorum_admin';
 COMMENT ON COLUMN system.cluster_parameters.configured_value IS 'what the node''s configuration asks for';
 COMMENT ON COLUMN system.cluster_parameters.setting IS 'in force on the node, in the unit of the next column; NULL if the node does not answer';
 COMMENT ON COLUMN system.cluster_parameters.pending_restart IS 'the configured value comes into force only with a restart';

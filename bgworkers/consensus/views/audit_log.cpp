@@ -1,4 +1,5 @@
 // system.audit_log
+#include "bgworkers/consensus/audit.h"
 #include "bgworkers/consensus/registry.h"
 
 namespace pgquorum::consensus {
@@ -16,7 +17,9 @@ void WriteAuditEvent(const failover::AuditEvent& event, shared::RowWriter& rows)
 }
 
 void AuditLogRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {
-  for (const failover::AuditEvent& event : state.cluster.audit_log()) {
+  const audit::PlainParameters plain = PlainParametersOfServer();
+  for (failover::AuditEvent event : state.cluster.audit_log()) {
+    audit::HideSecrets(event, plain);  // an older release has kept some
     WriteAuditEvent(event, rows);
   }
   for (const failover::HistoryEntry& entry : state.cluster.history()) {

@@ -1,13 +1,34 @@
 // system.cluster_parameters: the cluster's values beside what each data node reports.
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "utils/guc.h"
+}
+
 #include <cstring>
 
+#include "bgworkers/consensus/audit.h"
 #include "bgworkers/consensus/registry.h"
+#include "cluster/policy/config_drift.h"
 #include "cluster/policy/parameter_policy.h"
 
 namespace pgquorum::consensus {
 namespace {
 
-void ParameterRows(const FunctionCall& /*call*/, const NodeState& state, shared::RowWriter& rows) {
+// The second flag is also that of a name which no loaded library defines.
+bool IsConfidential(const std::string& name, const std::string& value) {
+  return drift::MayHoldSecret(name, value) ||
+         (GetConfigOptionFlags(name.c_str(), true) & (GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL)) != 0;
+}
+
+void ParameterRows(const FunctionCall& call, const NodeState& state, shared::RowWriter& rows) {
+  const bool shows_all = call.Bool("for_administrator").value_or(false);
+  const audit::PlainParameters plain = PlainParametersOfServer();
+  const auto shown = [&](const std::string& name, const std::string& value) {
+    return shows_all || value.empty() || plain.contains(name) || !IsConfidential(name, value)
+               ? value
+               : failover::kHiddenValue;
+  };
   const auto& records = state.cluster.records().InSpace(parameters::kParameterSpace);
   for (const auto& [id, member] : state.cluster.members()) {
     if (!member.data()) {
@@ -28,12 +49,13 @@ void ParameterRows(const FunctionCall& /*call*/, const NodeState& state, shared:
       const auto record = records.find(name);
       record == records.end()
           ? rows.Null()
-          : rows.Text(record->second.value.substr(std::strlen(parameters::kValuePrefix)));
+          : rows.Text(
+                shown(name, record->second.value.substr(std::strlen(parameters::kValuePrefix))));
       if (parameter != nullptr) {
-        rows.TextOrNull(parameter->configured);
-        rows.Text(parameter->setting);
+        rows.TextOrNull(shown(name, parameter->configured));
+        rows.Text(shown(name, parameter->setting));
         rows.Bool(parameter->pending_restart);
-        rows.TextOrNull(parameter->problem);
+        rows.TextOrNull(shown(name, parameter->problem));
       }
       rows.EndRow();
     }
