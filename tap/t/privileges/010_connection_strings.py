@@ -10,9 +10,11 @@ from pgquorum_tap.sharding import PREPARES, AdminSession, Session
 from pgquorum_tap.sites import GROUP
 
 NOT_ASKED = "did not ask for the password"
+OWN_LOGINS = ("passfile", "service", "sslcert", "sslkey", "gssencmode")
 # Each passes its string through conninfo_of_caller(), or refuses all but superusers.
 TAKERS = """
-SELECT DISTINCT proname FROM pg_proc p, unnest(proargnames[:pronargs]) argument, aclexplode(coalesce(proacl, acldefault('f', proowner)))
+SELECT DISTINCT proname
+FROM pg_proc p, unnest(proargnames[:pronargs]) argument, aclexplode(coalesce(proacl, acldefault('f', proowner)))
 WHERE pronamespace::regnamespace::text IN ('system', 'pgquorum_internal') AND argument ~ 'conn|dsn' AND grantee <> proowner
 ORDER BY 1"""
 
@@ -20,7 +22,8 @@ ORDER BY 1"""
 def one_server(test):
     """Its database "part" can be a shard group of its database "postgres"."""
     cluster = test.cluster(nodes=1, settings=PREPARES)
-    cluster.sql(f"CREATE ROLE dba LOGIN IN ROLE pgquorum_admin; CREATE ROLE link LOGIN PASSWORD '{PASSWORD}' IN ROLE pgquorum_shard")
+    cluster.sql("CREATE ROLE dba LOGIN IN ROLE pgquorum_admin")
+    cluster.sql(f"CREATE ROLE link LOGIN PASSWORD '{PASSWORD}' IN ROLE pgquorum_shard")
     cluster.sql("CREATE DATABASE part")
     AdminSession(cluster, dbname="part")("CREATE EXTENSION IF NOT EXISTS pgquorum")
     ask_for_password(cluster, "link")
@@ -47,9 +50,9 @@ def an_administrator_gets_neither_identity_nor_files(test, cluster):
     public.chmod(0o644)
     add = "SELECT system.add_shard_group('g', '{}', dry_run => true)".format
     for conninfo, text in ((address(cluster), "no password"), (f"{good} password=", "no password"),
-                           (f"{good} sslrootcert={node.state}/pki/ca.crt", "sslrootcert"), (f"{good} sslcrl=PG_VERSION", "sslcrl"),
-                           (f"{cluster.url()}&password=x&passfile=x", "passfile"),
-                           *((f"{good} {option}=x", option) for option in ("passfile", "service", "sslcert", "sslkey", "gssencmode"))):
+                           (f"{good} sslrootcert={node.state}/pki/ca.crt", "sslrootcert"),
+                           (f"{good} sslcrl=PG_VERSION", "sslcrl"), (f"{cluster.url()}&password=x&passfile=x", "passfile"),
+                           *((f"{good} {option}=x", option) for option in OWN_LOGINS)):
         assert text in dba.fails(add(conninfo), "42501").message_primary, conninfo
     socket = cluster.value("SHOW unix_socket_directories").split(",")[0].strip('"')
     for host in ("127.0.0.1", socket, f"127.0.0.1,{socket}"):
@@ -92,7 +95,8 @@ def a_site_without_superuser_rights_gets_them_neither(test, _cluster):
     sites = test.cluster(OwnedSchema, own_roles=True)
     sites.create_roles()
     sites.at("node1", f"SELECT system.create_replication_group('{GROUP}')")
-    join, own = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node1')}', '{{}}')".format, sites.address("node2")
+    own = sites.address("node2")
+    join = f"SELECT system.join_replication_group('{GROUP}', '{sites.address('node1')}', '{{}}')".format
     sites.refused("node2", join(f"{own} passfile=x"), "42501", "passfile")
     sites.refused("node2", join(f"{own} user=postgres"), "08006", NOT_ASKED)
     site = Session(sites, "node1", user="site", password=PASSWORD)

@@ -9,11 +9,12 @@ SECRET = "confidential"
 ROLES = """CREATE ROLE loader LOGIN IN ROLE pg_write_all_data; CREATE ROLE report LOGIN IN ROLE pg_read_all_data;
            CREATE ROLE watcher LOGIN IN ROLE pgquorum_monitor, pg_monitor; CREATE ROLE own LOGIN;
            CREATE ROLE everything LOGIN BYPASSRLS IN ROLE pg_read_all_data, pg_write_all_data, pgquorum_monitor"""
-PATIENT = f"""CREATE TABLE patient (name text PRIMARY KEY, diagnosis text, code text UNIQUE, visits int);
+PATIENT = """CREATE TABLE patient (name text PRIMARY KEY, diagnosis text, code text UNIQUE, visits int);
               ALTER TABLE patient ENABLE ROW LEVEL SECURITY;
               CREATE FUNCTION count_visits() RETURNS trigger LANGUAGE plpgsql
                 AS $$BEGIN IF NEW.visits = 9 THEN PERFORM NEW.diagnosis::int; END IF; RETURN NEW; END$$"""
 OURS = "relnamespace::regnamespace::text IN ('system', 'crdt', 'pgquorum_internal')"
+TOAST_TABLES = f"SELECT reltoastrelid::regclass::text FROM pg_class WHERE {OURS} AND reltoastrelid <> 0"
 RELATIONS = f"""SELECT oid::regclass::text, (SELECT min(quote_ident(attname)) FROM pg_attribute
                                              WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
                 FROM pg_class c WHERE {OURS} AND relkind = ANY (%s::"char"[])"""
@@ -33,7 +34,8 @@ def sites_with_hidden_rows(test):
     wait_for(lambda: all(sites.streaming(node) for node in sites.names()), "both sites stream")
     sites.cut()
     for node in sites.names():
-        sites.at(node, f"""INSERT INTO patient VALUES ('{SECRET}', '{SECRET} at {node}', NULL, 0), ('{node}', '{SECRET}', '{SECRET}', 0);
+        sites.at(node, f"""INSERT INTO patient VALUES ('{SECRET}', '{SECRET} at {node}', NULL, 0),
+                                                      ('{node}', '{SECRET}', '{SECRET}', 0);
                            INSERT INTO patient SELECT '{SECRET} {node} ' || i FROM generate_series(1, 3) i""")
         sites.at(node, "DELETE FROM patient WHERE visits IS NULL")
     sites.at("node1", f"INSERT INTO patient VALUES ('refused', '{SECRET}', NULL, 9)")
@@ -75,7 +77,7 @@ def no_relation_shows_a_hidden_value(_test, sites):
     for role in ("report", "watcher", "everything"):
         session = Session(sites, "node2", user=role)
         assert showing(session) == set() and session(samples) == [], role
-        for (toast,) in sites.at("node2", f"SELECT reltoastrelid::regclass::text FROM pg_class WHERE {OURS} AND reltoastrelid <> 0"):
+        for (toast,) in sites.at("node2", TOAST_TABLES):
             session.fails(f"TABLE {toast}", "42501")
         assert session("SELECT DISTINCT sqlstate FROM system.replication_dead_letters") == [("22P02",)]
 

@@ -23,7 +23,7 @@ def monitoring_roles_see_no_secret(test):
     superuser, watcher = AdminSession(cluster), Session(cluster, user="watcher")
     for change in CHANGES:
         superuser(change)
-    wait_for(lambda: watcher("SELECT 1 FROM system.audit_log WHERE arguments = 'name=work_mem, value=7MB'"), "a plain value is shown")
+    wait_for(lambda: watcher("SELECT 1 FROM system.audit_log WHERE arguments = 'name=work_mem, value=7MB'"), "a number is shown")
     assert watcher("SELECT arguments FROM system.audit_log WHERE action = 'later_command'") == [("node=node1, dsn=(hidden)",)]
     for view in ("audit_log", "cluster_parameters"):
         assert watcher(f"SELECT * FROM system.{view} v WHERE v::text ~ '{SECRET}'") == []

@@ -46,7 +46,8 @@ def a_restored_coordinator_adopts_restored_groups(test):
     copy, *copies = (test.cluster(Restored, source=source, target="name:nightly") for source in (live, *groups))
     assert "adopt_shard_groups" in Session(copy).fails("UPDATE accounts SET balance = 1", "55000").message_hint
     AdminSession(copy).fails(f"SELECT system.alter_shard_group('shard1', '{copies[1].url()}')", "55000")
-    addresses = {f"host=10.1.{n}.1 dbname=shop user=coordinator password=secret": group.url() for n, group in enumerate(copies, 1)}
+    addresses = {f"host=10.1.{n}.1 dbname=shop user=coordinator password=secret": group.url()
+                 for n, group in enumerate(copies, 1)}
     with Runbook("runbooks/shard-groups.md", copy, "Restore", replace=addresses) as book:
         book.next("Restore")
         book.run("Restore", "node1")
