@@ -27,6 +27,7 @@ extern "C" {
 }
 
 #include "extension/fusion/engine/owned.h"
+#include "pgcommon/as_owner.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat_storage.h"
 
@@ -184,6 +185,18 @@ void CheckOneIndex(Relation table, Relation index, bool whole, const Problems& p
   MemoryContextDelete(context);
 }
 
+// This runs the functions of their expressions and predicates.
+void CheckIndexesOf(Relation table, bool whole, const Problems& problems) {
+  ListCell* cell;
+  foreach (cell, RelationGetIndexList(table)) {
+    Relation index = index_open(lfirst_oid(cell), AccessShareLock);
+    if (IsFusionIndex(index) && index->rd_index->indisready) {
+      CheckOneIndex(table, index, whole, problems);
+    }
+    index_close(index, AccessShareLock);
+  }
+}
+
 // Pages of the table itself, and the chains of its large values. False when a page is damaged.
 bool CheckPages(Relation table, const Problems& problems) {
   Engine& engine = Use();
@@ -233,14 +246,7 @@ void CheckTables(const Problems& problems) {
     }
     FenceLockedTables();
     bool whole = CheckPages(table, problems);
-    ListCell* other;
-    foreach (other, RelationGetIndexList(table)) {
-      Relation index = index_open(lfirst_oid(other), AccessShareLock);
-      if (IsFusionIndex(index) && index->rd_index->indisready) {
-        CheckOneIndex(table, index, whole, problems);
-      }
-      index_close(index, AccessShareLock);
-    }
+    pg::RunAsOwner(table->rd_rel->relowner, [&] { CheckIndexesOf(table, whole, problems); });
     table_close(table, ShareLock);
   }
 }
