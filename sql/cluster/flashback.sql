@@ -125,12 +125,11 @@ END
 $$;
 COMMENT ON FUNCTION system.flashback_sql(text, text) IS 'runs a query with one column in this database as it was at the target';
 
--- With the caller's rights, because the input functions and checks of the row type run here. The copy has the database's
--- search_path, so all that is sent there is qualified.
-CREATE FUNCTION system.flashback_query(row_type anyelement, target text, relation text DEFAULT NULL)
-RETURNS SETOF anyelement LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
+-- With the caller's rights. The copy has the database's search_path, so all that is sent there is qualified.
+CREATE FUNCTION pgquorum_internal.flashback_statement(row_type regtype, target text, relation text)
+RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  type_relation CONSTANT regclass := (SELECT nullif(typrelid, 0) FROM pg_type WHERE oid = pg_typeof(row_type));
+  type_relation CONSTANT regclass := (SELECT nullif(typrelid, 0) FROM pg_type WHERE oid = row_type);
   source text := coalesce(relation, type_relation::text);
   fixed text;
   old_columns text[];
@@ -143,13 +142,18 @@ BEGIN
   old_columns := ARRAY(SELECT system.flashback_sql(
     format('SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) %L::pg_catalog.regclass '
            'AND attnum OPERATOR(pg_catalog.>) 0', source), fixed));
-  RETURN QUERY EXECUTE format('SELECT (r).* FROM (SELECT t::%s AS r FROM system.flashback_sql($1, $2) t OFFSET 0) s', pg_typeof(row_type))
-  USING format('SELECT ROW(%s) FROM %s t',
+  RETURN format('SELECT system.flashback_sql(%L, %L)',
+        format('SELECT ROW(%s) FROM %s t',
                (SELECT string_agg(CASE WHEN attname = ANY (old_columns) THEN format('t.%I', attname) ELSE 'NULL::pg_catalog.text' END, ', ' ORDER BY attnum)
                 FROM pg_attribute WHERE attrelid = type_relation AND attnum > 0 AND NOT attisdropped), source),
-        fixed;
+        fixed);
 END
 $$;
+REVOKE ALL ON FUNCTION pgquorum_internal.flashback_statement(regtype, text, text) FROM PUBLIC;
+
+CREATE FUNCTION system.flashback_query(row_type anyelement, target text, relation text DEFAULT NULL)
+RETURNS SETOF anyelement LANGUAGE c VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS '$libdir/pgquorum_flashback', 'pgquorum_flashback_query';
 COMMENT ON FUNCTION system.flashback_query(anyelement, text, text) IS
   'the rows that a table had at the target; relation names it if the row type has another name';
 

@@ -1,6 +1,16 @@
 -- Point-in-time recovery of one tablespace, from a flashback copy.
 
--- With the caller's rights, because the tables' input functions and checks run here.
+-- It is in this schema because callers of recover_tablespace() cannot name the internal one. It gives them no right that they lack.
+CREATE FUNCTION system.execute_as_owner(relation regclass, statement text, sources text[] DEFAULT '{}') RETURNS text
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
+AS '$libdir/pgquorum_flashback', 'pgquorum_execute_as_owner';
+COMMENT ON FUNCTION system.execute_as_owner(regclass, text, text[]) IS
+  'for recover_tablespace(): the first value of a statement that runs as the table''s owner, whose privileges the caller must have; '
+  'it can read the texts of the caller''s queries in sources as source_1, source_2 and so on';
+REVOKE ALL ON FUNCTION system.execute_as_owner(regclass, text, text[]) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION system.execute_as_owner(regclass, text, text[]) TO pgquorum_backup;
+
+-- With the caller's rights. Even planning a query of a table can run its owner's code, so the owner runs those.
 CREATE FUNCTION system.recover_tablespace(tablespace name, target text, dry_run boolean DEFAULT false)
 RETURNS TABLE (table_name regclass, rows_before bigint, rows_after bigint)
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp SET row_security = off AS $$
@@ -21,6 +31,8 @@ DECLARE
   past jsonb;
   present jsonb;
   tables regclass[];
+  unfilled regclass[];
+  batch regclass[];
   listed text;
   problem text;
   disabling text;
@@ -65,7 +77,7 @@ BEGIN
   END LOOP;
 
   FOREACH table_name IN ARRAY tables LOOP
-    EXECUTE format('SELECT count(*) FROM ONLY %s', table_name) INTO rows_before;
+    rows_before := system.execute_as_owner(table_name, format('SELECT count(*) FROM ONLY %s', table_name));
     rows_after := system.flashback_sql(format('SELECT pg_catalog.count(*) FROM ONLY %s', table_name), fixed);
     RETURN NEXT;
   END LOOP;
@@ -80,14 +92,26 @@ BEGIN
   RAISE NOTICE 'replacing the rows of % tables', cardinality(tables);
   SET CONSTRAINTS ALL IMMEDIATE;  -- a table with pending checks cannot be altered
   EXECUTE concat(disabling, '; TRUNCATE ', listed);
-  -- One statement, so that foreign keys are checked when all tables are filled.
-  EXECUTE (
-    SELECT 'WITH ' || string_agg(format(
-      't%s AS (INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM '
-      '(SELECT (r).* FROM (SELECT line::%2$s AS r FROM system.flashback_sql(%5$L, $1) line OFFSET 0) typed) spread)',
-      t::oid, t, '(' || columns || ')', columns, format('SELECT ROW(t.*) FROM ONLY %s t', t)), ', ') || ' SELECT'
-    FROM unnest(tables) t, LATERAL (SELECT string_agg(quote_ident(attname), ', ') AS columns FROM pg_attribute
-                                    WHERE attrelid = t AND attnum > 0 AND NOT attisdropped AND attgenerated = '') a) USING fixed;
+  -- One statement for each owner, so that foreign keys are checked when all its tables are filled. Referenced owners come first.
+  unfilled := tables;
+  WHILE unfilled <> '{}' LOOP
+    batch := (SELECT array_agg(t.oid::regclass) FROM pg_class t WHERE t.oid = ANY (unfilled) GROUP BY t.relowner
+              HAVING NOT bool_or(EXISTS (SELECT FROM pg_constraint JOIN pg_class r ON r.oid = confrelid
+                                         WHERE conrelid = t.oid AND r.oid = ANY (unfilled) AND r.relowner <> t.relowner)) LIMIT 1);
+    IF batch IS NULL THEN
+      RAISE dependent_objects_still_exist USING MESSAGE = 'foreign keys lead from the tables of one owner to another''s and back',
+        DETAIL = array_to_string(unfilled, ', '), HINT = 'Drop them, and add them again in the same transaction.';
+    END IF;
+    PERFORM system.execute_as_owner(batch[1], 'WITH ' || string_agg(format(
+        't%s AS (INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM '
+        '(SELECT (r).* FROM (SELECT line::%2$s AS r FROM source_%1$s OFFSET 0) typed) spread)',
+        n, t, '(' || columns || ')', columns), ', ') || ' SELECT',
+      array_agg(format('SELECT system.flashback_sql(%L, %L)', format('SELECT ROW(t.*) FROM ONLY %s t', t), fixed) ORDER BY n))
+    FROM unnest(batch) WITH ORDINALITY b(t, n),
+         LATERAL (SELECT string_agg(quote_ident(attname), ', ') AS columns FROM pg_attribute
+                  WHERE attrelid = t AND attnum > 0 AND NOT attisdropped AND attgenerated = '') a;
+    unfilled := ARRAY(SELECT unnest(unfilled) EXCEPT SELECT unnest(batch));
+  END LOOP;
   EXECUTE concat(enabling, '; ANALYZE ', array_to_string(tables, ', '));
 END
 $$;
