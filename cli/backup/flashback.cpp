@@ -11,16 +11,19 @@ namespace {
 // The reader sees every catalog, so the copy must have no password that is still good. Nor does it
 // have foreign tables, which would show today's rows.
 Status PrepareDatabases(const AuxiliaryServer& server) {
+  // Without the extension, a schema of that name is a user's, and so are its triggers and rules.
+  const std::string is_ours =
+      "relnamespace = to_regnamespace('pgquorum_internal') AND "
+      "EXISTS (SELECT FROM pg_extension WHERE extname = 'pgquorum')";
   return server.RunInEachDatabase(
       {"SET session_replication_role = replica", "UPDATE pg_user_mapping SET umoptions = NULL",
-       ("DO $$DECLARE c record; BEGIN FOR c IN SELECT attrelid::regclass, attname FROM "
-        "pg_attribute JOIN pg_class t ON t.oid = attrelid "
-        "WHERE relnamespace = to_regnamespace('pgquorum_internal') AND relkind = 'r' AND attname ~ "
-        "'conninfo$' LOOP "
-        "EXECUTE format('UPDATE %s SET %I = %L', c.attrelid, c.attname, ''); END LOOP; END$$"),
-       ("DELETE FROM pg_statistic USING pg_class t WHERE t.oid = starelid AND (relnamespace = "
-        "to_regnamespace('pgquorum_internal') OR "
-        "t.oid = ANY ('{pg_authid, pg_subscription, pg_user_mapping}'::regclass[]))"),
+       "DO $$DECLARE c record; BEGIN FOR c IN SELECT attrelid::regclass, attname FROM pg_attribute "
+       "JOIN pg_class t ON t.oid = attrelid WHERE " +
+           is_ours +
+           " AND relkind = 'r' AND attname ~ 'conninfo$' LOOP "
+           "EXECUTE format('UPDATE %s SET %I = %L', c.attrelid, c.attname, ''); END LOOP; END$$",
+       "DELETE FROM pg_statistic USING pg_class t WHERE t.oid = starelid AND (" + is_ours +
+           " OR t.oid = ANY ('{pg_authid, pg_subscription, pg_user_mapping}'::regclass[]))",
        "UPDATE pg_foreign_data_wrapper SET fdwhandler = 0"});
 }
 

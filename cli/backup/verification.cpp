@@ -68,9 +68,11 @@ Status CheckCopy(const Work& work, AuxiliaryServer& server) {
     status = server.single_user().Run(
         "template0", {std::string("CREATE ROLE ") + kVerifierRole + " LOGIN SUPERUSER"});
   }
+  // In any other schema, a user's function could fit the calls of pg_amcheck better.
   status =
       status.ok()
-          ? server.RunInEachDatabase({"CREATE EXTENSION IF NOT EXISTS amcheck SCHEMA pg_catalog"})
+          ? server.RunInEachDatabase({"CREATE EXTENSION IF NOT EXISTS amcheck SCHEMA pg_catalog",
+                                      "ALTER EXTENSION amcheck SET SCHEMA pg_catalog"})
           : status;
   status = status.ok() ? server.Serve({}) : status;
   status = status.ok() && server.has_fusion() ? CheckFusionTables(server) : status;
