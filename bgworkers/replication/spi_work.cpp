@@ -34,12 +34,13 @@ void BeginOwnWork() {
   BeginWork();
 }
 
-void BeginWorkOnExtension() {
+bool BeginWorkOnExtension() {
   BeginWork();
   const Oid extension = get_extension_oid("pgquorum", true);
   if (OidIsValid(extension)) {
     LockDatabaseObject(ExtensionRelationId, extension, 0, AccessShareLock);
   }
+  return OidIsValid(extension) && get_extension_oid("pgquorum", true) == extension;
 }
 
 void EndWork() {

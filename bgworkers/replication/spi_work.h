@@ -8,9 +8,9 @@ void BeginWork();
 // The same for a worker that also applies a peer's changes: what follows is not one of them.
 void BeginOwnWork();
 // The same for a worker that looks at the extension's tables uninvited. DROP EXTENSION locks them
-// in another order, so each waits for the other before its first table. The extension may be
-// missing.
-void BeginWorkOnExtension();
+// in another order, so each waits for the other before its first table. False if the extension
+// is missing: whatever has its names is then a user's.
+bool BeginWorkOnExtension();
 // Commits it.
 void EndWork();
 

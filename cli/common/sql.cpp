@@ -309,8 +309,40 @@ void Connection::Send(const std::string& sql, const std::vector<std::string>& pa
   }
 }
 
+// A server that has loaded pgquorum refuses them too (extension/member/look_alikes.h), and has the
+// last word if the catalogs are closed to the role.
+Status Connection::RefuseLookAlikes() {
+  static constexpr char kQuestion[] = R"(
+    SELECT EXISTS (SELECT FROM pg_catalog.pg_extension
+                   WHERE extname OPERATOR(pg_catalog.=) 'pgquorum') AS installed,
+           (SELECT nspname FROM pg_catalog.pg_namespace
+            WHERE nspname OPERATOR(pg_catalog.=) ANY ('{system, pgquorum_internal}') LIMIT 1) AS name)";
+  if (has_extension_) {
+    return Status::Ok();
+  }
+  const Result<Rows> found = Exchange(kQuestion, {}, {});
+  if (!found.ok()) {
+    return found.status().sqlstate() == "42501" ? Status::Ok() : found.status();
+  }
+  has_extension_ = found.value().Text(0, "installed") == "t";
+  const std::string name = found.value().Text(0, "name");
+  return has_extension_ || name.empty()
+             ? Status::Ok()
+             : Status::Error("3F000", "schema \"" + name + "\" is not pgquorum's");
+}
+
 Result<Rows> Connection::Query(const std::string& sql, const std::vector<std::string>& parameters,
                                const std::function<void()>& while_waiting) {
+  const bool names_extension =
+      statements_ != Statements::kUsers && (sql.find("system.") != std::string::npos ||
+                                            sql.find("pgquorum_internal.") != std::string::npos);
+  const Status allowed = names_extension ? RefuseLookAlikes() : Status::Ok();
+  return allowed.ok() ? Exchange(sql, parameters, while_waiting) : allowed;
+}
+
+Result<Rows> Connection::Exchange(const std::string& sql,
+                                  const std::vector<std::string>& parameters,
+                                  const std::function<void()>& while_waiting) {
   Send(sql, parameters);
   const ResultPointer result = AwaitResult(conn_.get(), while_waiting);
   const ExecStatusType status = PQresultStatus(result.get());

@@ -49,6 +49,10 @@ class Connection {
   Result<Rows> Query(const std::string& sql, const std::vector<std::string>& parameters = {},
                      const std::function<void()>& while_waiting = {});
 
+  // Fails in a database where a user's schema has the name of one of the extension's. Query() calls
+  // it by itself, unless the statements are the user's.
+  Status RefuseLookAlikes();
+
   // For the statements that follow. Names and values are constants without quotes; a setting that
   // the server lacks is left out.
   Status Set(const std::vector<std::pair<const char*, const char*>>& settings);
@@ -63,9 +67,12 @@ class Connection {
  private:
   explicit Connection(PGconn* conn) : conn_(conn, &PQfinish) {}
   Status FinishPinning(const std::string& given);
+  Result<Rows> Exchange(const std::string& sql, const std::vector<std::string>& parameters,
+                        const std::function<void()>& while_waiting);
   void Send(const std::string& sql, const std::vector<std::string>& parameters);
 
   Statements statements_ = Statements::kOurs;
+  bool has_extension_ = false;  // as far as RefuseLookAlikes() has seen
   // Behind a pooler, which may give each transaction another client's session: the statements that
   // begin each of ours. Otherwise empty.
   std::vector<std::string> preamble_;

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "cli/common/nodes.h"
+#include "cli/common/rows_json.h"
 #include "cli/text/script.h"
 #include "cli/grammar/verb.h"
 
@@ -44,8 +45,12 @@ int ReportFailure(const ScriptStatement& statement, const Status& error) {
 
 Result<Rows> RunStatement(Connection& connection, const ScriptStatement& statement) {
   const std::string text(statement.text);
-  return statement.needs_execute ? AskMember(connection, "SELECT system.execute($1)", {text})
-                                 : connection.Query(text);
+  if (!statement.needs_execute) {
+    return connection.Query(text);
+  }
+  const Status allowed = connection.RefuseLookAlikes();
+  return allowed.ok() ? AskMember(connection, "SELECT system.execute($1)", {text})
+                      : WithoutExtension(allowed);
 }
 
 void PrintResult(const ScriptStatement& statement, const Rows& rows) {

@@ -12,12 +12,14 @@ extern "C" {
 }
 
 #include "backup/fusion_session.h"
+#include "pgcommon/ask.h"
 
 namespace pgquorum::hooks {
 namespace {
 
 // It has the arguments and the result of the original, and grants of its own.
 Oid StandInFor(Oid original) {
+  pg::RequireInstalled();
   Oid* types = nullptr;
   int count = 0;
   get_func_signature(original, &types, &count);

@@ -14,6 +14,7 @@ extern "C" {
 #include "extension/boot/archive_module.h"
 #include "extension/boot/boot.h"
 #include "extension/member/access_mode.h"
+#include "extension/member/look_alikes.h"
 #include "extension/member/admission.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/decoding_gate.h"
@@ -145,7 +146,14 @@ void GuardStatement(RunUtility next, UtilityCall call) {
   call.EndsPrepared() ? GatePrepared(next, call) : lockout_guard::Run(next, call);
 }
 
-void GuardFunction(ObjectAccessType access, Oid /*catalog*/, Oid object, int /*part*/) {
+void GuardSchema(ObjectAccessType access, Oid /*catalog*/, Oid object, int /*part*/) {
+  if (access == OAT_NAMESPACE_SEARCH) {
+    look_alikes::CheckSchema(object);
+  }
+}
+
+void GuardObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
+  GuardSchema(access, catalog, object, part);
   if (access == OAT_FUNCTION_EXECUTE) {
     monitor_guard::CheckFunction(object);
   }
@@ -191,7 +199,11 @@ Handlers MemberHandlers(bool member) {
     next(run);
     query_latency::NoteWork();
   };
-  handlers.before_utility = GateUtility;
+  handlers.before_utility = [](UtilityCall& call) {
+    look_alikes::PinPathOfScript();
+    return GateUtility(call);
+  };
+  handlers.access_object = GuardSchema;
   handlers.run_utility = GatePrepared;
   handlers.after_utility = [](Node*) { query_latency::NoteWork(); };
   handlers.prepare_commit = GateCommit;
@@ -203,7 +215,7 @@ Handlers MemberHandlers(bool member) {
   handlers.discard_sequences = standby_sequences::ForgetDrawnValues;
   if (member) {
     handlers.run_utility = GuardStatement;
-    handlers.access_object = GuardFunction;
+    handlers.access_object = GuardObject;
     handlers.before_decode = GateDecoding;
   }
   return handlers;

@@ -26,9 +26,7 @@ constexpr int kMaxDeparted = 256;
 
 // Without the extension nobody is in a group, and nobody will come back for a slot.
 void ReleaseSlots() {
-  BeginWorkOnExtension();
-  const char* sites = "pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL";
-  bool installed = Holds(sites);
+  const bool installed = BeginWorkOnExtension();
   const char* owned =
       installed ? " AND NOT EXISTS (SELECT FROM pgquorum_internal.replication_site r"
                   " WHERE s.slot_name IN (pg_catalog.format('pgquorum_%s_%s', d.oid, r.site_id),"

@@ -139,10 +139,10 @@ void StopOthers(const Wanted* wanted, int count) {
 
 // The group's tables are the extension's, and the extension may come later than this worker.
 void Look() {
-  BeginWorkOnExtension();
+  const bool installed = BeginWorkOnExtension();
   Wanted wanted[kMaxChildren];
   int count = 0;
-  if (Holds("pg_catalog.to_regclass('pgquorum_internal.replication_site') IS NOT NULL")) {
+  if (installed) {
     RunRepeated(
         "SELECT pgquorum_internal.note_primary(), pgquorum_internal.forget_conflicts(),"
         " pgquorum_internal.open_when_heard() FROM pgquorum_internal.replication_group",

@@ -74,8 +74,8 @@ void ReadSiteMetrics(shared::SiteStats& site) {
 
 // The extension may be missing, or of an older version.
 void CollectSiteMetrics(shared::SiteStats& site) {
-  BeginWorkOnExtension();
-  if (Holds("pg_catalog.to_regprocedure('pgquorum_internal.site_metrics()') IS NOT NULL")) {
+  if (BeginWorkOnExtension() &&
+      Holds("pg_catalog.to_regprocedure('pgquorum_internal.site_metrics()') IS NOT NULL")) {
     ReadSiteMetrics(site);
   }
   EndWork();

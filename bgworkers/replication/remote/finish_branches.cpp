@@ -25,14 +25,14 @@ Stopwatch g_since_asked;  // whoever knows does not answer yet
 
 // The name of one, and whether it is to be committed.
 bool FindBranch(char* name, bool* commit) {
-  BeginWork();
+  const bool installed = BeginWorkOnExtension();
   bool found = false;
   RunRepeated(
-      "SELECT pg_catalog.to_regclass('pgquorum_internal.ddl_history') IS NOT NULL"
-      " AND EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid ~ '^pgquorum branch ')",
+      "SELECT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid ~ '^pgquorum branch ')",
       true, 1);
   bool is_null = false;
-  if (DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null))) {
+  if (installed &&
+      DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null))) {
     SPI_execute("SELECT gid, committed::text FROM pgquorum_internal.ended_branches()", false, 1);
     g_since_asked.Start();
     if (SPI_processed > 0) {
