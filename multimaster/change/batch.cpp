@@ -210,4 +210,26 @@ Result<BatchHeader> BatchCodec::Decode(std::string_view bytes, std::string& reco
   return header;
 }
 
+Result<uint64_t> WholeBehind(std::string_view bytes) {
+  Result<BatchHeader> header = PeekBatch(bytes);
+  if (!header.ok() || !header.value().continues) {
+    return header.ok() ? Result<uint64_t>(header.value().from) : header.status();
+  }
+  std::string records;
+  if (Result<BatchHeader> decoded = BatchCodec().Decode(bytes, records); !decoded.ok()) {
+    return decoded.status();
+  }
+  std::string_view rest = records;
+  for (std::string_view next; TakeFromBatch(rest, next);) {
+    Result<Record> record = DecodeRecord(next);
+    if (!record.ok()) {
+      return record.status();
+    }
+    if (const auto* commit = std::get_if<CommitRecord>(&record.value())) {
+      return commit->end_lsn;
+    }
+  }
+  return header.value().to;
+}
+
 }  // namespace pgquorum::replication

@@ -47,6 +47,10 @@ bool TakeFromBatch(std::string_view& records, std::string_view& record);
 // Reads nothing but the header; the rest may be damaged. kErrMalformedChange.
 Result<BatchHeader> PeekBatch(std::string_view bytes);
 
+// For who reads from this batch on: every transaction that ends behind the returned position comes
+// whole. kErrMalformedChange.
+Result<uint64_t> WholeBehind(std::string_view bytes);
+
 // Keeps the memory that compression needs. Not for several threads.
 class BatchCodec {
  public:

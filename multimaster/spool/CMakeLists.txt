@@ -4,6 +4,6 @@ pgquorum_pure_library(pgquorum_spool
   LIBS pgquorum_replication_stream pgquorum_base_storage)
 
 pgquorum_test(spool_test
-  test/spool_crash_test.cpp test/spool_format_test.cpp test/spool_test.cpp
+  test/spool_crash_test.cpp test/spool_damage_test.cpp test/spool_format_test.cpp test/spool_test.cpp
   LIBS pgquorum_spool pgquorum_base_storage_testing)
 pgquorum_fuzzer(spool_fuzzer fuzz/spool_fuzzer.cpp LIBS pgquorum_spool pgquorum_base_storage_testing)

@@ -201,39 +201,86 @@ Status Spool::Prove() {
   return Status::Ok();
 }
 
-// Makes a segment that holds `tail`, durably and atomically, also in place of one with its name.
-Status Spool::Begin(const SpoolSegment& segment, const std::vector<SpooledTransaction>& tail) {
-  Writer writer;
-  writer.segment = segment;
-  writer.seed = SpoolSeed(identity(), segment);
-  writer.last = segment.first + tail.size() - 1;
+// Not synced: a range that is too narrow only notices less.
+Status Spool::NoteRange(const SpoolRange& range) {
+  auto before = ranges_.find(range.origin);
+  if (before != ranges_.end() && before->second == range) {
+    return Status::Ok();
+  }
+  const std::string path = JoinPath(directory_, SpoolRangeName(range));
+  Status status;
+  if (before != ranges_.end()) {
+    status = fs_.Rename(JoinPath(directory_, SpoolRangeName(before->second)), path);
+  }
+  if (before == ranges_.end() || status.sqlstate() == kErrFileMissing) {
+    status = fs_.Open(path, OpenMode::kCreate).status();
+  }
+  ranges_[range.origin] = range;
+  return status;
+}
+
+// Before older segments are removed, or a crash would leave them missing.
+Status Spool::RaiseOldest(Origin origin, uint64_t oldest) {
+  auto range = ranges_.find(origin);
+  const uint64_t newest = range == ranges_.end() ? oldest : std::max(oldest, range->second.newest);
+  Status status = NoteRange({origin, oldest, newest});
+  return status.ok() ? fs_.SyncDirectory(directory_) : status;
+}
+
+Status Spool::ForgetRange(Origin origin) {
+  auto range = ranges_.extract(origin);
+  if (range.empty()) {
+    return Status::Ok();
+  }
+  Status status = fs_.Remove(JoinPath(directory_, SpoolRangeName(range.mapped())));
+  return status.ok() ? fs_.SyncDirectory(directory_) : status;
+}
+
+// Durably and atomically, also in place of one with its name. Returns its size.
+Result<uint64_t> Spool::MakeSegment(const SpoolSegment& segment,
+                                    const std::vector<SpooledTransaction>& content) {
+  const uint32_t seed = SpoolSeed(identity(), segment);
   std::string bytes = EncodeSpoolHeader(identity(), segment);
-  for (const SpooledTransaction& transaction : tail) {
+  for (const SpooledTransaction& transaction : content) {
     SpoolRecord record;
     record.sequence = transaction.sequence;
     record.position = transaction.position;
     record.payload = transaction.bytes;
     record.durable_back = static_cast<uint32_t>(bytes.size());
-    AppendSpoolRecord(record, writer.seed, bytes);
-    writer.position = record.position;
+    AppendSpoolRecord(record, seed, bytes);
   }
-  std::string name = SpoolSegmentName(segment);
-  Status made = WriteAtomically(fs_, directory_, name, bytes);
+  Status made = WriteAtomically(fs_, directory_, SpoolSegmentName(segment), bytes);
   if (!made.ok()) {
     return made;
   }
-  Result<std::unique_ptr<File>> file = fs_.Open(JoinPath(directory_, name), OpenMode::kReadWrite);
+  bytes_written_ += bytes.size();
+  ++syncs_;
+  return static_cast<uint64_t>(bytes.size());
+}
+
+// Makes the origin's newest segment, which holds `tail`.
+Status Spool::Begin(const SpoolSegment& segment, const std::vector<SpooledTransaction>& tail) {
+  Result<uint64_t> size = MakeSegment(segment, tail);
+  if (!size.ok()) {
+    return size.status();
+  }
+  Result<std::unique_ptr<File>> file =
+      fs_.Open(JoinPath(directory_, SpoolSegmentName(segment)), OpenMode::kReadWrite);
   if (!file.ok()) {
     return file.status();
   }
+  Writer writer;
+  writer.segment = segment;
   writer.file = std::move(file).value();
-  writer.written = bytes.size();
-  writer.durable = bytes.size();
+  writer.seed = SpoolSeed(identity(), segment);
+  writer.last = segment.first + tail.size() - 1;
+  writer.position = tail.empty() ? 0 : tail.back().position;
+  writer.written = writer.durable = size.value();
   writer.proven = tail.empty();
-  bytes_written_ += bytes.size();
-  ++syncs_;
   writers_[segment.origin] = std::move(writer);
-  return Status::Ok();
+  auto range = ranges_.find(segment.origin);
+  const uint64_t oldest = range == ranges_.end() ? segment.first : range->second.oldest;
+  return NoteRange({segment.origin, std::min(oldest, segment.first), segment.first});
 }
 
 Status Spool::Trim() {
@@ -264,6 +311,9 @@ Result<bool> Spool::TrimOrigin(Origin origin) {
     if (!begun.ok()) {
       return begun;
     }
+  }
+  if (Status raised = RaiseOldest(origin, last + 1); !raised.ok()) {
+    return raised;
   }
   for (const Segment& segment : segments) {
     Status status = fs_.Remove(JoinPath(directory_, SpoolSegmentName({origin, segment.first})));

@@ -24,11 +24,19 @@ namespace pgquorum::replication {
 
 struct SpoolImage;
 
-// Bytes that were durable and are not, found by Open. What lay in front of them is kept.
+// Bytes that were durable and are not, found by Open. What lay in front of them is kept, or what
+// lay behind (SpoolOptions::keep_behind_damage).
 struct SpoolDamage {
   Origin origin;
-  uint64_t first_lost = 0;  // Watermarks::received of the origin is below it now
-  std::string what;
+  uint64_t first_lost = 0;
+  std::string file;  // the segment's name
+  std::string what;  // continues a sentence that begins with that name
+};
+
+// The newest segment that Open has found.
+struct SpoolEnd {
+  std::string file;         // empty: there was none
+  bool incomplete = false;  // bytes follow its last record: a torn write, or a cut
 };
 
 // kErrInvalidValue when one of the bounds is not sensible.
@@ -53,6 +61,8 @@ class Spool {
   const std::vector<SpoolDamage>& damage() const { return damage_; }
   // Bytes of batches that were never finished, dropped by Open.
   uint64_t torn_bytes() const { return torn_bytes_; }
+  // Of the own origin. Only the caller can know whether it had come further.
+  const SpoolEnd& found_end() const { return found_end_; }
 
   // Takes the origin's next transaction; see SpoolIndex::Appended for what it says. `position`
   // is the place in the origin's log up to which all is there with it. kErrLimitExceeded above
@@ -125,11 +135,19 @@ class Spool {
 
   Status Recover(const std::map<Origin, uint64_t>& applied);
   Result<Origins> ListSegments() const;
-  Status RecoverOrigin(Origin origin, const std::vector<uint64_t>& firsts, uint64_t applied);
+  Status RecoverOrigin(Origin origin, std::vector<uint64_t> firsts, uint64_t applied);
+  Status CheckRange(Origin origin, std::vector<uint64_t>& firsts);
+  Result<SpoolImage> ReadImage(Origin origin, std::vector<uint64_t>& firsts);
+  Result<bool> KeepBehind(const SpoolSegment& damaged, std::vector<uint64_t>& firsts);
   Status Adopt(Origin origin, const SpoolImage& image, uint64_t applied);
   Status SetAside(Origin origin, const std::vector<uint64_t>& firsts);
   Status Drop(Origin origin, const std::vector<uint64_t>& firsts);
 
+  Status NoteRange(const SpoolRange& range);
+  Status RaiseOldest(Origin origin, uint64_t oldest);
+  Status ForgetRange(Origin origin);
+  Result<uint64_t> MakeSegment(const SpoolSegment& segment,
+                               const std::vector<SpooledTransaction>& content);
   Status Begin(const SpoolSegment& segment, const std::vector<SpooledTransaction>& tail);
   Status AppendRecord(Origin origin, Writer& writer, SpoolRecord record);
   Status WriteOut(Writer& writer);
@@ -146,7 +164,9 @@ class Spool {
   std::map<Origin, Writer> writers_;
   // Of each origin's older segments: last sequence and its position.
   std::map<Origin, std::map<uint64_t, uint64_t>> ends_;
+  std::map<Origin, SpoolRange> ranges_;  // as the directory has them
   std::vector<SpoolDamage> damage_;
+  SpoolEnd found_end_;
   uint64_t torn_bytes_ = 0;
   uint64_t bytes_written_ = 0;
   uint64_t syncs_ = 0;

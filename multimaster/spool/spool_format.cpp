@@ -16,6 +16,8 @@ namespace {
 
 constexpr std::size_t kChecksumBytes = 4;
 constexpr std::string_view kPrefix = "spool-";
+constexpr std::string_view kRangePrefix = "range-";
+constexpr std::size_t kSequenceDigits = 16;
 
 std::optional<uint64_t> ParseHex(std::string_view digits) {
   uint64_t value = 0;
@@ -133,6 +135,28 @@ std::optional<SpoolSegment> ParseSpoolSegmentName(std::string_view name) {
   }
   SpoolSegment segment{Origin::Unpack(static_cast<uint32_t>(*origin)), *first};
   return segment.origin ? std::optional(segment) : std::nullopt;
+}
+
+std::string SpoolRangeName(const SpoolRange& range) {
+  const std::string newest = SpoolSegmentName({range.origin, range.newest});
+  return std::string(kRangePrefix) +
+         SpoolSegmentName({range.origin, range.oldest}).substr(kPrefix.size()) +
+         newest.substr(newest.size() - kSequenceDigits - 1);
+}
+
+std::optional<SpoolRange> ParseSpoolRangeName(std::string_view name) {
+  if (!name.starts_with(kRangePrefix) || name.size() <= kRangePrefix.size() + kSequenceDigits) {
+    return std::nullopt;
+  }
+  name.remove_prefix(kRangePrefix.size());
+  const std::size_t dash = name.size() - kSequenceDigits - 1;
+  std::optional<SpoolSegment> oldest =
+      ParseSpoolSegmentName(std::string(kPrefix) + std::string(name.substr(0, dash)));
+  std::optional<uint64_t> newest = ParseHex(name.substr(dash + 1));
+  if (!oldest || !newest || name[dash] != '-' || *newest < oldest->first) {
+    return std::nullopt;
+  }
+  return SpoolRange{oldest->origin, oldest->first, *newest};
 }
 
 }  // namespace pgquorum::replication

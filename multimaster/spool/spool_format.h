@@ -66,6 +66,19 @@ std::optional<SpoolRecord> ParseSpoolRecord(std::string_view bytes, uint32_t see
 std::string SpoolSegmentName(const SpoolSegment& segment);
 std::optional<SpoolSegment> ParseSpoolSegmentName(std::string_view name);
 
+// The first sequences of the oldest and the newest segment that an origin must have. Without it,
+// a missing oldest segment would look trimmed, and a missing newest one never written.
+struct SpoolRange {
+  Origin origin;
+  uint64_t oldest = 0;
+  uint64_t newest = 0;
+
+  bool operator==(const SpoolRange&) const = default;
+};
+// "range-00010001-000000000000002a-0000000000000f00", the name of an empty file.
+std::string SpoolRangeName(const SpoolRange& range);
+std::optional<SpoolRange> ParseSpoolRangeName(std::string_view name);
+
 }  // namespace pgquorum::replication
 
 #include "base/pure.h"

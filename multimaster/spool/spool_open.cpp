@@ -72,11 +72,21 @@ Status Spool::Recover(const std::map<Origin, uint64_t>& applied) {
       if (!removed.ok()) {
         return removed;
       }
+    } else if (std::optional<SpoolRange> range = ParseSpoolRangeName(name)) {
+      // A copy of a directory that was in use may have two. Names are sorted: the later one counts.
+      Status forgotten = ForgetRange(range->origin);
+      if (!forgotten.ok()) {
+        return forgotten;
+      }
+      ranges_[range->origin] = *range;
     }
   }
   Result<Origins> origins = ListSegments();
   if (!origins.ok()) {
     return origins.status();
+  }
+  for (const auto& [origin, range] : ranges_) {
+    origins.value().try_emplace(origin);
   }
   for (const auto& [origin, sequence] : applied) {
     if (!origins.value().contains(origin) && sequence > 0) {
@@ -94,14 +104,94 @@ Status Spool::Recover(const std::map<Origin, uint64_t>& applied) {
   return Status::Ok();
 }
 
-Status Spool::RecoverOrigin(Origin origin, const std::vector<uint64_t>& firsts, uint64_t applied) {
-  Result<SpoolImage> recovered = RecoverSpoolOrigin(fs_, directory_, identity(), origin, firsts);
+// Notes the segments that are missing at either end; `firsts` loses those that are of no use then.
+Status Spool::CheckRange(Origin origin, std::vector<uint64_t>& firsts) {
+  auto found = ranges_.find(origin);
+  if (found == ranges_.end()) {
+    return NoteRange({origin, firsts.front(), firsts.back()});
+  }
+  const SpoolRange range = found->second;
+  const bool lacks_oldest = firsts.empty() || firsts.front() > range.oldest;
+  if (!lacks_oldest && firsts.back() >= range.newest) {
+    return Status::Ok();
+  }
+  const uint64_t missing = lacks_oldest ? range.oldest : range.newest;
+  damage_.push_back({origin, missing, SpoolSegmentName({origin, missing}), "is missing"});
+  if (!lacks_oldest) {
+    return Status::Ok();
+  }
+  if (options_.keep_behind_damage && !firsts.empty()) {
+    return RaiseOldest(origin, firsts.front());
+  }
+  Status status = SetAside(origin, firsts);
+  firsts = {range.oldest};
+  return status.ok() ? Begin({origin, range.oldest}, {}) : status;
+}
+
+// Keeps what follows the last damage in a segment, and drops all before. False: nothing follows.
+Result<bool> Spool::KeepBehind(const SpoolSegment& damaged, std::vector<uint64_t>& firsts) {
+  const Origin origin = damaged.origin;
+  auto behind = std::upper_bound(firsts.begin(), firsts.end(), damaged.first);
+  const uint64_t limit = behind == firsts.end() ? 0 : *behind;
+  Result<std::vector<SpooledTransaction>> sound =
+      ReadSoundEnd(fs_, directory_, identity(), damaged, limit);
+  if (!sound.ok() || (sound.value().empty() && limit == 0)) {
+    return sound.ok() ? Result<bool>(false) : sound.status();
+  }
+  const uint64_t oldest = sound.value().empty() ? limit : sound.value().front().sequence;
+  Status status;
+  if (oldest != limit) {
+    status = MakeSegment({origin, oldest}, sound.value()).status();
+  }
+  if (!status.ok() || oldest == damaged.first) {  // only the header was damaged
+    return status.ok() ? Result<bool>(true) : status;
+  }
+  status = RaiseOldest(origin, oldest);
+  if (status.ok()) {
+    status = SetAside(origin, {damaged.first});
+  }
+  for (auto first = firsts.begin(); status.ok() && *first != damaged.first; ++first) {
+    status = fs_.Remove(JoinPath(directory_, SpoolSegmentName({origin, *first})));
+  }
+  firsts.erase(firsts.begin(), behind);
+  if (oldest != limit) {
+    firsts.insert(firsts.begin(), oldest);
+  }
+  return status.ok() ? Result<bool>(true) : status;
+}
+
+// Notes all damage. What the image still has is to be set aside.
+Result<SpoolImage> Spool::ReadImage(Origin origin, std::vector<uint64_t>& firsts) {
+  if (origin == own_ && !firsts.empty()) {
+    found_end_.file = SpoolSegmentName({origin, firsts.back()});
+  }
+  if (Status checked = CheckRange(origin, firsts); !checked.ok()) {
+    return checked;
+  }
+  while (true) {
+    Result<SpoolImage> image = RecoverSpoolOrigin(fs_, directory_, identity(), origin, firsts);
+    if (!image.ok() || image.value().damage.empty()) {
+      return image;
+    }
+    const SpoolSegment damaged{origin, image.value().damaged};
+    damage_.push_back(
+        {origin, image.value().next(), SpoolSegmentName(damaged), image.value().damage});
+    Result<bool> kept = options_.keep_behind_damage ? KeepBehind(damaged, firsts) : false;
+    if (!kept.ok() || !kept.value()) {
+      return kept.ok() ? std::move(image) : kept.status();
+    }
+  }
+}
+
+Status Spool::RecoverOrigin(Origin origin, std::vector<uint64_t> firsts, uint64_t applied) {
+  Result<SpoolImage> recovered = ReadImage(origin, firsts);
   if (!recovered.ok()) {
     return recovered.status();
   }
   SpoolImage& image = recovered.value();
   if (origin == own_) {
     applied = std::max(applied, image.next() - 1);
+    found_end_.incomplete = image.incomplete;
   }
   if (firsts.front() > applied + 1) {
     return Status::Error(kErrSequenceGap, "the tables are older than the spool")
@@ -114,8 +204,8 @@ Status Spool::RecoverOrigin(Origin origin, const std::vector<uint64_t>& firsts, 
   bool behind = image.next() <= applied;
   Status status;
   if (!image.damage.empty()) {
-    damage_.push_back({origin, image.next(), image.damage});
-    status = SetAside(origin, behind ? firsts : image.unusable);
+    status = behind ? ForgetRange(origin) : status;
+    status = status.ok() ? SetAside(origin, behind ? firsts : image.unusable) : status;
   } else if (behind) {
     status = Drop(origin, firsts);
   }
@@ -167,6 +257,9 @@ Status Spool::SetAside(Origin origin, const std::vector<uint64_t>& firsts) {
 
 // From the newest down, so that a crash in between leaves no hole.
 Status Spool::Drop(Origin origin, const std::vector<uint64_t>& firsts) {
+  if (Status forgotten = ForgetRange(origin); !forgotten.ok()) {
+    return forgotten;
+  }
   for (auto first = firsts.rbegin(); first != firsts.rend(); ++first) {
     Status status = fs_.Remove(JoinPath(directory_, SpoolSegmentName({origin, *first})));
     if (!status.ok()) {

@@ -30,8 +30,9 @@ void SpoolReader::Seek(uint64_t next) {
 }
 
 Status SpoolReader::Damaged() const {
-  return Status::Error(kErrDamaged, "spool segment " + SpoolSegmentName(segment_) +
-                                        " is damaged at offset " + std::to_string(offset_));
+  return Status::Error(kErrDamaged, "spool file \"" +
+                                        JoinPath(directory_, SpoolSegmentName(segment_)) +
+                                        "\" is damaged at offset " + std::to_string(offset_));
 }
 
 // First sequences of the origin's segments, ascending.
@@ -103,6 +104,9 @@ Status SpoolReader::SeekBehind(uint64_t position) {
   uint64_t next = firsts.value().front();
   for (auto first = firsts.value().rbegin(); first != firsts.value().rend(); ++first) {
     Status opened = Open(*first);
+    if (opened.sqlstate() == kErrDamaged) {
+      continue;  // Read reports it, after all that lies in front
+    }
     if (!opened.ok()) {
       return opened;
     }

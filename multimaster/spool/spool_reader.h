@@ -36,8 +36,9 @@ class SpoolReader {
   // `max_bytes`, at least one, none when next() is above `durable`. kErrSequenceGap: next() was
   // trimmed, the reader's site needs another source or a new copy. After any error the reader
   // stands where it was. With kWhatIsThere a reader follows the writer, whose records it may see
-  // before they are durable: an end that does not verify is where the writer is. When another
-  // writer has opened the spool, it begins anew with SeekBehind.
+  // before they are durable: an end that does not verify is where the writer is, or damage. The
+  // caller tells them apart by how far the writer says that it has come. When another writer has
+  // opened the spool, the reader begins anew with SeekBehind.
   Result<std::vector<SpooledTransaction>> Read(uint64_t durable, std::size_t max_bytes);
 
   // Goes back to where somebody begins who has everything of the origin up to `position`. What

@@ -21,11 +21,13 @@ struct Content {
   uint64_t end = kSpoolHeaderBytes;
   LogTail tail;  // behind `end`
   bool header = true;
+  uint64_t size = 0;  // of the file
 };
 
 // `limit`: the segment behind it begins with this sequence; 0: there is none.
 Content Parse(std::string_view bytes, uint32_t seed, uint64_t first, uint64_t limit) {
   Content content;
+  content.size = bytes.size();
   uint64_t next = first;
   while (limit == 0 || next < limit) {
     std::optional<SpoolRecord> record = ParseSpoolRecord(bytes.substr(content.end), seed);
@@ -111,9 +113,14 @@ void Recovery::Take(uint64_t first, const Content& content, uint64_t proven) {
 }
 
 void Recovery::Damaged(uint64_t first, const Content& content) {
-  image_.damage = "segment " + SpoolSegmentName({origin_, first}) +
-                  (content.header ? " is damaged at offset " + std::to_string(content.end)
-                                  : " has lost its header");
+  image_.damaged = first;
+  if (!content.header) {
+    image_.damage = "has lost its header";
+  } else if (content.end < content.size) {
+    image_.damage = "is damaged at offset " + std::to_string(content.end);
+  } else {
+    image_.damage = "is cut short, or the segment after it is missing";
+  }
 }
 
 Result<SpoolImage> Recovery::Run(const std::vector<uint64_t>& firsts) {
@@ -139,6 +146,7 @@ Result<SpoolImage> Recovery::Run(const std::vector<uint64_t>& firsts) {
     }
     if (newest) {
       image_.torn_bytes = content.tail.torn_bytes;
+      image_.incomplete = content.end < content.size;
     }
   }
   return std::move(image_);
@@ -150,6 +158,35 @@ Result<SpoolImage> RecoverSpoolOrigin(FileSystem& fs, const std::string& directo
                                       const SpoolIdentity& identity, Origin origin,
                                       const std::vector<uint64_t>& firsts) {
   return Recovery(fs, directory, identity, origin).Run(firsts);
+}
+
+Result<std::vector<SpooledTransaction>> ReadSoundEnd(FileSystem& fs, const std::string& directory,
+                                                     const SpoolIdentity& identity,
+                                                     const SpoolSegment& segment, uint64_t limit) {
+  Result<std::string> file =
+      ReadWhole(fs, JoinPath(directory, SpoolSegmentName(segment)), kMaxFileBytes);
+  if (!file.ok()) {
+    return file.status();
+  }
+  const std::string_view bytes = file.value();
+  const uint32_t seed = SpoolSeed(identity, segment);
+  std::vector<SpooledTransaction> run;
+  for (std::size_t at = kSpoolHeaderBytes; at < bytes.size();) {
+    std::optional<SpoolRecord> record = ParseSpoolRecord(bytes.substr(at), seed);
+    at += record ? record->bytes : kLogRecordAlignment;
+    if (!record || record->kind != SpoolRecordKind::kTransaction ||
+        record->sequence < segment.first || (limit != 0 && record->sequence >= limit)) {
+      continue;
+    }
+    if (!run.empty() && record->sequence != run.back().sequence + 1) {
+      run.clear();
+    }
+    run.push_back({record->sequence, record->position, std::string(record->payload)});
+  }
+  if (limit != 0 && !run.empty() && run.back().sequence + 1 != limit) {
+    run.clear();
+  }
+  return run;
 }
 
 }  // namespace pgquorum::replication

@@ -23,7 +23,11 @@ struct SpoolImage {
   std::vector<uint64_t> positions;       // of the last transaction of each
   std::vector<SpooledTransaction> tail;  // what follows on them
   uint64_t torn_bytes = 0;
-  std::string damage;  // not empty: what is damaged; the image is what lies in front
+  bool incomplete = false;  // the newest segment has bytes behind its last record
+  // Not empty: what is wrong with the segment that begins with `damaged`. The image is what lies
+  // in front.
+  std::string damage;
+  uint64_t damaged = 0;
   // Segments that hold nothing of the image.
   std::vector<uint64_t> unusable;
 
@@ -37,6 +41,12 @@ struct SpoolImage {
 Result<SpoolImage> RecoverSpoolOrigin(FileSystem& fs, const std::string& directory,
                                       const SpoolIdentity& identity, Origin origin,
                                       const std::vector<uint64_t>& firsts);
+
+// The last unbroken run of sound transactions in a damaged segment, if it reaches `limit`, where
+// the next segment begins (0: there is none).
+Result<std::vector<SpooledTransaction>> ReadSoundEnd(FileSystem& fs, const std::string& directory,
+                                                     const SpoolIdentity& identity,
+                                                     const SpoolSegment& segment, uint64_t limit);
 
 }  // namespace pgquorum::replication
 

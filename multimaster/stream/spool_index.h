@@ -27,6 +27,9 @@ struct SpoolOptions {
   // spool full of what another, full one has to take first.
   uint64_t max_bytes = uint64_t{1} << 30;
   uint64_t peer_max_bytes = uint64_t{2} << 30;  // that one peer may hold back
+  // After damage, keep what lies behind it and not what lies in front: for a spool whose
+  // transactions cannot be had again, and whose readers may be past the damage.
+  bool keep_behind_damage = false;
 };
 
 // Of one origin at one site: it has the transactions in memory, on disk, in its tables.

@@ -120,6 +120,24 @@ TEST(Batch, BytesStayTheSame) {
   EXPECT_EQ(bytes.substr(0, bytes.size() - 4), expected);
 }
 
+TEST(Batch, SaysBehindWhichPositionItsTransactionsAreWhole) {
+  auto whole_behind = [](const BatchHeader& header, const std::vector<Record>& content) {
+    std::string records;
+    for (const Record& record : content) {
+      std::string encoded;
+      EncodeBatchedRecord(record, encoded);
+      AddToBatch(encoded, records);
+    }
+    std::string bytes;
+    BatchCodec().Encode(header, records, Compression::kLz4, bytes);
+    return WholeBehind(bytes).value();
+  };
+  const std::vector<Record> commits = {CommitRecord{150, 1}, CommitRecord{200, 1}};
+  EXPECT_EQ(whole_behind({100, 250, false, false}, commits), 100U);
+  EXPECT_EQ(whole_behind({100, 250, true, false}, commits), 150U);
+  EXPECT_EQ(whole_behind({100, 250, true, true}, {}), 250U);
+}
+
 TEST(Batch, DamageIsFound) {
   BatchCodec codec;
   std::string bytes;
