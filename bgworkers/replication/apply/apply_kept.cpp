@@ -68,6 +68,20 @@ void LogIt(const ApplyFacts& facts, const ApplyWork& work, TupleTableSlot* local
               facts.rules->Of(verdict.conflict), facts.live ? local : nullptr);
 }
 
+// Counters and other merging columns lose nothing to a copy.
+void LogIfOverwritten(const ApplyFacts& facts, const ApplyWork& work, Execution& run) {
+  const Presented& row = work.decision.row;
+  const bool stays = facts.live && row.live ? SameButForCounters(work.here.image, row.image,
+                                                                 work.decision.after.merging.values)
+                                            : facts.live == row.live;
+  const bool displaced =
+      !facts.live && work.local.newest && work.local.newest->stamp == HighestStamp(work.local);
+  if (!stays && !displaced) {
+    LogOverwritten(*facts.context, facts.relation, HighestStamp(work.local),
+                   facts.live ? run.local : nullptr, row.live ? run.remote : nullptr);
+  }
+}
+
 // Why the row cannot be in the table; null: it can. Others may have made room for it.
 const char* WhyNot(const ApplyWork& work, const ApplyFacts& facts, const bytea* bytes,
                    Execution& run) {
@@ -179,6 +193,8 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
   bool conflict = IsLoss(work, facts.live) && !context.copied;
   if (conflict) {
     LogIt(facts, work, run.local);
+  } else if (context.copied) {
+    LogIfOverwritten(facts, work, run);
   }
   ReferenceChecks checks = CarryOut(work, facts, bytes, kept, run);
   EndExecution(run);
@@ -212,6 +228,9 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
   KeptRow kept = {};
   TakeHere(work, facts, bytes, run, kept);
   DecideRow(work, facts, relation, run);
+  if (others_places && context.copied) {
+    LogIfOverwritten(facts, work, run);
+  }
   ReferenceChecks checks = CarryOut(work, facts, bytes, kept, run);
   EndExecution(run);
   PopActiveSnapshot();

@@ -20,6 +20,7 @@ extern "C" {
 }
 
 #include "bgworkers/replication/metadata/catalogue.h"
+#include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/metadata/table_rules.h"
 #include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
@@ -162,6 +163,51 @@ void AddLocalRow(Arguments& arguments, TupleTableSlot* local) {
   arguments.Add(JSONOID, DirectFunctionCall1(row_to_json, row));
 }
 
+char* RowJson(TupleTableSlot* row) {
+  return row == nullptr ? nullptr
+                        : TextDatumGetCString(
+                              DirectFunctionCall1(row_to_json, ExecFetchSlotHeapTupleDatum(row)));
+}
+
+char* RootName(Relation leaf) {
+  const Oid table = RulesOf(leaf).root;
+  return quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)),
+                                    get_rel_name(table));
+}
+
+// A site knows its own writes, unless the row is merged of several sites' columns. What is older
+// than the stable line has reached every site, which has logged the conflict if there was one. The
+// rows that a table had before its first copy are known to nobody else.
+bool MayBeUnseen(const ApplyContext& context, const Stamp& written, bool merged) {
+  const SiteId writer = written.origin.site;
+  if (context.initial) {
+    return !writer || writer == SiteId(context.own_site);
+  }
+  const auto time = static_cast<TimestampTz>(written.hlc.value());
+  return (merged || writer != context.stamp.origin.site) && time > kBeforeReplication &&
+         time >= FactsOfGroup().stable_line;
+}
+
+void InsertOverwritten(const ApplyContext& context, const char* table, const Stamp& written,
+                       const char* local, const char* copied, Strategy strategy) {
+  Arguments arguments;
+  arguments.AddText(table);
+  arguments.AddText(copied == nullptr ? "delete" : local == nullptr ? "insert" : "update");
+  arguments.AddSite(written.origin.site);
+  arguments.AddTime(written.hlc);
+  arguments.AddSite(context.stamp.origin.site);
+  arguments.AddTime(context.stamp.hlc);
+  arguments.AddText(local);
+  arguments.AddText(copied);
+  arguments.AddText(NameOf(strategy).data());
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
+      " local_site_id, local_time, remote_site_id, remote_time, local_row, remote_row, strategy)"
+      " VALUES ($1, 'overwritten_by_copy', 'applied', $2, $3, $4, $5, $6, $7::json, $8::json, $9)",
+      arguments);
+}
+
 }  // namespace
 
 void LogConflict(const ApplyContext& context, const RelationRecord& remote, const RowRecord& row,
@@ -188,11 +234,36 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
       arguments);
 }
 
+void LogOverwritten(const ApplyContext& context, Relation leaf, const Stamp& written,
+                    TupleTableSlot* local, TupleTableSlot* copied) {
+  const TableRules& rules = RulesOf(leaf);
+  if ((local == nullptr && !written) || !MayBeUnseen(context, written, rules.column_level)) {
+    return;
+  }
+  const char* before = RowJson(local);
+  const char* after = RowJson(copied);
+  if (before == nullptr || after == nullptr || strcmp(before, after) != 0) {
+    // A copy decides by stamps where the stream would have left the sites different.
+    InsertOverwritten(context, RootName(leaf), written, before, after,
+                      rules.keeps_state ? rules.strategy : Strategy::kLastWriterWins);
+  }
+}
+
+void LogRemovedKeyless(const ApplyContext& context, const RelationRecord& table,
+                       const RowRecord& row, const Stamp& written) {
+  if (MayBeUnseen(context, written, false)) {
+    ApplyContext now = context;  // the merged history does not say which change has removed it
+    now.stamp.hlc = Hlc(static_cast<uint64_t>(GetCurrentTimestamp()));
+    PushActiveSnapshot(GetTransactionSnapshot());
+    InsertOverwritten(now, TableName(table), written, RemoteJson(table, row), nullptr,
+                      Strategy::kLastWriterWins);
+    PopActiveSnapshot();
+  }
+}
+
 void LogDeletedDisplacedRow(Relation leaf, const Stamp& stamp, TupleTableSlot* row) {
-  const Oid table = RulesOf(leaf).root;
   Arguments arguments;
-  arguments.AddText(quote_qualified_identifier(get_namespace_name(get_rel_namespace(table)),
-                                               get_rel_name(table)));
+  arguments.AddText(RootName(leaf));
   arguments.AddSite(stamp.origin.site);
   arguments.AddTime(stamp.hlc);
   arguments.AddSite(SiteId(FactsOfGroup().own_site));

@@ -18,6 +18,15 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
                  const StampedRow& known, const StampVerdict& verdict, Strategy strategy,
                  TupleTableSlot* local);
 
+// A copy replaces or deletes the version of a row that was written at `written`. It is logged
+// unless the other site is known to have had it. `local` is null for a deletion here, `copied` for
+// one there.
+void LogOverwritten(const ApplyContext& context, Relation leaf, const Stamp& written,
+                    TupleTableSlot* local, TupleTableSlot* copied);
+// The same for a row without a key, which the copy of site `context.stamp.origin` removes.
+void LogRemovedKeyless(const ApplyContext& context, const RelationRecord& table,
+                       const RowRecord& row, const Stamp& written);
+
 // This transaction deletes a displaced row, which was written at `stamp`.
 void LogDeletedDisplacedRow(Relation leaf, const Stamp& stamp, TupleTableSlot* row);
 

@@ -217,6 +217,11 @@ std::optional<RowOutcome> ApplyLocked(const Arrival& in, Execution& run) {
   } else {
     StampedChange change{row.operation, context.stamp, row.known.base};
     verdict = pg::Boundary([&] { return DecideByStamp(local, change, strategies); });
+    if (context.copied && verdict.action != TableAction::kNone) {
+      LogOverwritten(context, relation, live ? local.written : local.deleted,
+                     live ? run.local : nullptr,
+                     verdict.action == TableAction::kDelete ? nullptr : run.remote);
+    }
   }
   if (verdict.conflict != ConflictKind::kNone && !context.copied) {
     LogConflict(context, remote, row, local, verdict, strategies.Of(verdict.conflict),

@@ -21,12 +21,13 @@ enum class Discord : uint8_t {
 struct ApplyContext {
   uint16_t own_site;
   Stamp stamp;           // of the transaction
-  bool copied = false;   // what was here before this site joined: meeting it is no conflict
+  bool copied = false;   // by a copy of rows, which does not say what its writer had seen
   bool retried = false;  // a dead letter: later statements of its transaction have failed as well
   Discord discord = Discord::kRaise;
   const char* reason = nullptr;  // for kYield
   // The row, if it has a large value and the caller can do without its texts afterwards.
   RowRecord* disposable = nullptr;
+  bool initial = false;  // the first copy of the table
   bool planned = false;  // by ChooseRows(), which has weighed the restricted references
 };
 

@@ -166,17 +166,24 @@ bool SetAside(PGresult* rows, int row, HistoryCopy& copy) {
   return true;
 }
 
-// A row without a key cannot displace one that has its unique value. Its last arrival is taken back
-// and becomes a dead letter.
-void MakeDeadLetter(ApplyContext context, const keyless::Repair::Write& insert,
-                    const Status& status, HistoryCopy& copy) {
-  const RowTexts texts = copy.table.TextsOf(insert.value);
+// Into `copy.letter`.
+void MakeRowRecord(const keyless::Digest& value, HistoryCopy& copy) {
+  const RowTexts texts = copy.table.TextsOf(value);
   pg::Boundary([&] {
     copy.letter = RowRecord{Operation::kInsert, copy.relation.id, {}, {}};
     for (int i = 0; i < texts.count; ++i) {
       copy.letter.image.push_back(texts.values[i] == nullptr ? Value::Null()
                                                              : Value::Of(texts.values[i]));
     }
+  });
+}
+
+// A row without a key cannot displace one that has its unique value. Its last arrival is taken back
+// and becomes a dead letter.
+void MakeDeadLetter(ApplyContext context, const keyless::Repair::Write& insert,
+                    const Status& status, HistoryCopy& copy) {
+  MakeRowRecord(insert.value, copy);
+  pg::Boundary([&] {
     copy.repair.added.push_back(
         {insert.value, copy.repair.latest, std::nullopt, false, insert.row.written, -1});
   });
@@ -265,6 +272,8 @@ void MergeCopiedHistory(const ApplyContext& context, Oid table) {
     copy.transactions = keyless::TransactionsOf(copy.theirs, copy.scope.line);
   });
   for (const keyless::Repair::Write& write : copy.repair.deletes) {
+    MakeRowRecord(write.value, copy);
+    LogRemovedKeyless(context, copy.relation, copy.letter, write.row.written);
     copy.table.Delete(write.row);
   }
   for (const keyless::Repair::Write& write : copy.repair.inserts) {

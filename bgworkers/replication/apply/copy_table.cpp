@@ -97,6 +97,7 @@ ApplyContext CopyContext() {
   const auto& [time, site] = g_table.stamp;
   ApplyContext context{g->own_site, {Hlc(static_cast<uint64_t>(time)), {SiteId(site), 1}}, true};
   context.discord = Discord::kSettle;
+  context.initial = g_table.initial;
   return context;
 }
 
