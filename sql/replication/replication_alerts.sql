@@ -83,8 +83,13 @@ FROM (
          'that site has failed over or was restored, and lacks changes which are here: remove it, and let it join again'
   FROM system.replication_peers WHERE state = 'diverged'
   UNION ALL
-  SELECT 'critical', 'parked', site_id, NULL, 'that site was away for too long: nothing is kept for it any more; there, system.resume_replication_site() takes the rows of this site anew'
+  SELECT 'critical', 'parked', site_id, NULL, 'that site was away for too long, or the spool was damaged: nothing is kept for it any more; there, system.resume_replication_site() takes the rows of this site anew'
   FROM system.replication_peers WHERE parked
+  UNION ALL
+  SELECT 'critical', 'spool damaged', p.site_id, NULL,
+         pg_catalog.format('"%s" %s: when that site reports missed changes, run system.resume_replication_site() there', r.file, r.problem)
+  FROM system.replication_peers p JOIN pgquorum_internal.spool_repair r ON r.lost_lsn > p.acknowledged_lsn
+       OR r.lost_lsn IS NOT NULL AND p.acknowledged_lsn IS NULL AND p.parked
   UNION ALL
   SELECT 'critical', 'clock', site_id, NULL, 'the times at which that site writes are too far ahead of this site''s clock, and its changes are not taken: set the clocks right'
   FROM system.replication_peers WHERE state = 'clock ahead'
@@ -172,7 +177,7 @@ ORDER BY a.severity, a.alert, a.site_id, a.table_name;
 COMMENT ON VIEW system.replication_alerts IS 'what is wrong with this site''s part of its multi-master group, as far as it knows; no row: nothing';
 COMMENT ON COLUMN system.replication_alerts.severity IS 'critical: rows differ or will; warning: it may pass by itself';
 COMMENT ON COLUMN system.replication_alerts.alert IS
-  'missed changes, diverged, parked, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, setval, rows differ, schema differs, schema not compared, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
+  'missed changes, diverged, parked, spool damaged, clock (pgquorum.replication_clock_limit), rows put aside, not captured, large objects, sequence, setval, rows differ, schema differs, schema not compared, rows displaced, nothing comes, nothing goes, lag (pgquorum.replication_lag_limit) or in doubt';
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint

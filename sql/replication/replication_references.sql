@@ -143,7 +143,7 @@ $$;
 -- Dead letters that go by themselves when their reason does.
 CREATE FUNCTION pgquorum_internal.waits_for_others(sqlstate text) RETURNS boolean
 LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp
-AS $$ SELECT sqlstate IN ('23503', '23505', '40001', '40P01', '53200', '55P03', '57014') $$;
+AS $$ SELECT sqlstate IN ('23503', '23505', '40001', '40P01', '53100', '53200', '55P03', '57014', '58030') $$;
 
 -- A table that this one, or one of its partitions, refers to and that is not replicated.
 CREATE FUNCTION pgquorum_internal.local_parent_of(target regclass) RETURNS regclass

@@ -66,6 +66,24 @@ COMMENT ON COLUMN system.replication_spool.write_delay_ms IS
   'how long each commit of replicated rows waits, as connected sites take changes too slowly; 0: not at all';
 GRANT SELECT ON system.replication_spool TO pgquorum_monitor;
 
+-- Written by the worker that opens a spool (bgworkers/replication/send/spool_repairs.h).
+CREATE TABLE pgquorum_internal.spool_repair (
+  detected_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  site_id integer,
+  file text NOT NULL,
+  problem text NOT NULL,
+  lost_lsn pg_lsn
+);
+
+CREATE VIEW system.replication_spool_repairs AS
+SELECT detected_at, site_id, file, problem, lost_lsn FROM pgquorum_internal.spool_repair;
+COMMENT ON VIEW system.replication_spool_repairs IS 'one row for each damaged, short or missing file that this site has found in its spools';
+COMMENT ON COLUMN system.replication_spool_repairs.site_id IS 'the site whose changes the file held; NULL: this one';
+COMMENT ON COLUMN system.replication_spool_repairs.file IS 'path in the data directory';
+COMMENT ON COLUMN system.replication_spool_repairs.lost_lsn IS
+  'a site that had not applied this site''s changes up to here must call system.resume_replication_site(); NULL: nothing was lost';
+GRANT SELECT ON system.replication_spool_repairs TO pgquorum_monitor;
+
 REVOKE ALL ON FUNCTION pgquorum_internal.peer_position(integer, boolean), pgquorum_internal.senders(), pgquorum_internal.reported_activity(),
   pgquorum_internal.spool_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.senders(), pgquorum_internal.reported_activity(), pgquorum_internal.spool_state() TO pgquorum_monitor;
@@ -115,7 +133,7 @@ COMMENT ON COLUMN system.replication_peers.applied_lsn IS 'position of that site
 COMMENT ON COLUMN system.replication_peers.reported_at IS 'time of the worker''s last report; it reports on every change';
 COMMENT ON COLUMN system.replication_peers.sending IS 'that site is connected and receives';
 COMMENT ON COLUMN system.replication_peers.parked IS
-  'unapplied changes for that site exceeded pgquorum.replication_spool_size: none are retained for it until it calls '
+  'unapplied changes for that site exceeded pgquorum.replication_spool_size, or were damaged: none are retained for it until it calls '
   'system.resume_replication_site()';
 COMMENT ON COLUMN system.replication_peers.sent_lsn IS 'position here up to which changes were sent to that site';
 COMMENT ON COLUMN system.replication_peers.received_lsn IS 'local position up to which that site last reported receiving changes';

@@ -110,6 +110,7 @@ bool ContinueBatch() {
 }
 
 void TakeMessage(int length) {
+  g->idle_seconds = length > 0 && g->message[0] == 'k' ? g->idle_seconds + 1 : 0;
   if (length > 0 && g->message[0] == 'b') {
     KeepReceived({g->message + 1, static_cast<std::size_t>(length - 1)});
   } else if (length > 1 + static_cast<int>(sizeof(uint64_t)) && g->message[0] == 'p') {

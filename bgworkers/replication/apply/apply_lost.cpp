@@ -26,6 +26,10 @@ namespace pgquorum::replication::server {
 namespace {
 
 constexpr long kCopyLookMs = 100;
+constexpr int kKeeperIdleSeconds = 5;
+
+bool g_is_own_keeper = false;
+bool g_keeper_lacks = false;  // it has stopped before the end: its spool is damaged
 
 XLogRecPtr LsnFrom(const char* text) {
   return DatumGetLSN(DirectFunctionCall1(pg_lsn_in, CStringGetDatum(text)));
@@ -56,10 +60,24 @@ void TakeRowsInstead() {
   FinishLost();
 }
 
+// This site was to have the most, but its spool has lost some. Every site applies what it has, and
+// then they exchange their rows.
+void PlanAgain() {
+  Run(psprintf("UPDATE pgquorum_internal.departed_site SET parted = true WHERE site_id = %u",
+               g->site));
+  Run(psprintf("SELECT pgquorum_internal.complete_survivors(%u)", g->site));
+  ereport(WARNING,
+          (errmsg("pgquorum: changes of site %u between %s and %s were lost from the spool",
+                  g->site, LsnText(g->received), LsnText(g->until)),
+           errdetail("The sites will exchange their rows. What no other site has is lost.")));
+  proc_exit(0);
+}
+
 }  // namespace
 
 bool ReadLost() {
-  SPI_execute(psprintf("SELECT g.site_id::text, s.conninfo, g.name, d.until_lsn::text"
+  SPI_execute(psprintf("SELECT g.site_id::text, s.conninfo, g.name, d.until_lsn::text,"
+                       " (coalesce(d.keeper_site_id, g.site_id) = g.site_id)::text"
                        " FROM pgquorum_internal.replication_group g,"
                        " pgquorum_internal.departed_site d"
                        " LEFT JOIN pgquorum_internal.replication_site s"
@@ -77,6 +95,7 @@ bool ReadLost() {
   g->conninfo = conninfo == nullptr ? nullptr : MemoryContextStrdup(TopMemoryContext, conninfo);
   g->group = MemoryContextStrdup(TopMemoryContext, SPI_getvalue(row, descriptor, 3));
   g->until = LsnFrom(SPI_getvalue(row, descriptor, 4));
+  g_is_own_keeper = SPI_getvalue(row, descriptor, 5)[0] == 't';
   return true;
 }
 
@@ -88,6 +107,9 @@ void ConnectToKeeper() {
   if (!lost || g->applied >= g->until) {
     FinishLost();
   }
+  if (g_is_own_keeper && g->received < g->until) {
+    PlanAgain();
+  }
   if (g->conninfo == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("the site that has more changes of site %u is gone as well", g->site)));
@@ -95,14 +117,28 @@ void ConnectToKeeper() {
   OpenLink(&g->link, g->conninfo, psprintf("pgquorum site %u", g->own_site), g->own_site);
   char* kept = g->link.AskForText(
       psprintf("SELECT pgquorum_internal.received_of(%u, false)::text", g->site));
-  if (kept == nullptr || LsnFrom(kept) > g->applied) {
+  if (g_keeper_lacks || kept == nullptr || LsnFrom(kept) > g->applied) {
     TakeRowsInstead();
   }
   g->told = 0;
+  g->idle_seconds = 0;
   g->since_heard.Start();
   g->link.Execute(psprintf("CALL pgquorum_internal.forward_changes(%u, %u, %u, '%s')",
                            kRecordVersion, g->site, g->own_site, LsnText(g->received)),
                   PGRES_COPY_BOTH);
+}
+
+void WatchKeeper(bool applying) {
+  if (g->applied >= g->until) {
+    FinishLost();
+  }
+  if (!applying && g->idle_seconds >= kKeeperIdleSeconds) {
+    g_keeper_lacks = true;
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("the site that forwards changes of site %u cannot read those after %s",
+                           g->site, LsnText(g->received)),
+                    errdetail("Its rows will be copied instead.")));
+  }
 }
 
 // The others are told first: a site that ends in between does it all again.

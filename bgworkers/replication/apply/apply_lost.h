@@ -14,4 +14,7 @@ void ConnectToKeeper();
 // All of it is in the tables: lets the others know, and ends the process.
 [[noreturn]] void FinishLost();
 
+// In the stream from the keeper: finishes at the end, and raises if the keeper stops before it.
+void WatchKeeper(bool applying);
+
 }  // namespace pgquorum::replication::server

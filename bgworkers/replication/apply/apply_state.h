@@ -70,6 +70,7 @@ struct Worker {
   XLogRecPtr released = 0;
   XLogRecPtr local_end = 0;  // of the newest commit here
   XLogRecPtr told = 0;       // last position that the peer was told
+  int idle_seconds = 0;      // keepalives of the sender since its last batch
   Stopwatch since_told;
   Stopwatch since_heard;
   Stopwatch since_reported;

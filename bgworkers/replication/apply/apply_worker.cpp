@@ -11,6 +11,8 @@
 #include <string>
 #include <utility>
 
+#include "base/storage/errors.h"
+
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -278,8 +280,8 @@ void EndIfCopyIsWanted() {
       RetryDeadLetters();
       EndIfCopyIsWanted();
     }
-    if (g->until != 0 && g->applied >= g->until) {
-      FinishLost();
+    if (g->until != 0) {
+      WatchKeeper(more || GangIsBusy());
     }
     AwaitPeer(more);
   }
@@ -320,6 +322,9 @@ bool SaysWhatIsWrong(const char* state) {
 bool CleanUp(const Status& status) {
   bool in_transaction = g->in_transaction && !g->skipping;
   GiveUpStream();
+  if (status.sqlstate() == kErrDamaged && !g->writing) {
+    DistrustReceived();
+  }
   if (g->message != nullptr) {
     PQfreemem(g->message);
     g->message = nullptr;
@@ -381,7 +386,6 @@ void RunApplyWorker(uint16_t site) {
     BeginStreamStage(StreamStage::kApply, site);
   }
   Report(true);  // replaces the state of the worker before
-  OpenReceived();
   StartGang();
   Loop();
 }

@@ -18,6 +18,7 @@ extern "C" {
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/send/spool_place.h"
+#include "bgworkers/replication/send/spool_repairs.h"
 #include "pgcommon/stopwatch.h"
 #include "pgcommon/boundary.h"
 
@@ -40,11 +41,21 @@ struct Received {
   uint64_t last = 0;    // newest batch
   SpoolExtent there;    // when the spool was opened
   uint64_t max_bytes = 0;
+  bool trusted = false;  // the spool is open, and nothing has failed on it
   bool unsynced = false;
   bool alone = false;  // too much for the others to be served from here
   Stopwatch since_upkeep;
 };
 Received* g_received = nullptr;
+
+// After a failed write or sync nobody knows what the disk holds, so nothing is tried again on the
+// same files. Opening the spool finds out, and writes anew what no sync has vouched for.
+template <typename F>
+void UseSpool(F work) {
+  g_received->trusted = false;
+  pg::Boundary(work);
+  g_received->trusted = true;
+}
 
 // The peer's own spool bounds what this one is asked to keep; the bound here is in KeepUpReceived.
 Status Open() {
@@ -66,28 +77,34 @@ Status Open() {
   return there.status();
 }
 
-}  // namespace
-
 void OpenReceived() {
-  pg::Boundary([]() -> Status {
-    g_received = new Received;
+  if (g_received == nullptr) {
+    pg::Boundary([] { g_received = new Received; });
     g_received->origin = {SiteId(g->site), 1};
     g_received->max_bytes = static_cast<uint64_t>(NumberSetting("pgquorum.replication_spool_size"))
                             << 20;
-    return Open();
-  });
-  if (!g_received->spool->damage().empty()) {
-    ereport(WARNING, (errmsg("pgquorum: changes from site %u were damaged on disk: %s", g->site,
-                             g_received->spool->damage()[0].what.c_str()),
-                      errdetail("They will be requested again.")));
+  }
+  if (!g_received->trusted) {
+    g->received = 0;  // BeginReceived() takes it from what is found
+    UseSpool([] { return Open(); });
+    ReportReceivedSpool(g->site, *g_received->spool);
+  }
+}
+
+}  // namespace
+
+void DistrustReceived() {
+  if (g_received != nullptr) {
+    g_received->trusted = false;
   }
 }
 
 void BeginReceived(XLogRecPtr applied) {
   // Nothing is given back before it is in the tables, so they have what is in front of the oldest.
+  // A spool whose oldest segment is missing has been emptied.
   g->taken = g->applied = Max(applied, g_received->there.from);
   g->received = g->received == 0 ? g_received->there.to : Max(g->received, g->applied);
-  pg::Boundary([]() -> Status {
+  UseSpool([]() -> Status {
     g_received->batches.clear();
     g_received->next = 0;
     g_received->taking = false;
@@ -101,6 +118,7 @@ void BeginReceived(XLogRecPtr applied) {
       g_received->there = {g->applied, g->applied};
       return opened;
     }
+    g_received->reader->Seek(1);  // so that reading fails if all files are gone
     return g_received->reader->SeekBehind(g->applied);
   });
   g->durable = g->applied;
@@ -120,7 +138,7 @@ void KeepReceived(std::string_view batch) {
   if (header.to <= g->received) {
     return;  // it is here
   }
-  pg::Boundary([&]() -> Status {
+  UseSpool([&]() -> Status {
     Result<SpoolIndex::Appended> appended =
         g_received->spool->Append(g_received->origin, g_received->last + 1, header.to, batch);
     if (!appended.ok()) {
@@ -143,7 +161,7 @@ bool ApplyReceived() {
     if (g_received->reader->next() > g_received->last) {
       return false;
     }
-    pg::Boundary([]() -> Status {
+    UseSpool([]() -> Status {
       g_received->next = 0;
       g_received->batches.clear();
       Result<std::vector<SpooledTransaction>> read =
@@ -161,6 +179,7 @@ bool ApplyReceived() {
 XLogRecPtr BeginStream() {
   GiveUpStream();
   AwaitGang();
+  OpenReceived();
   XLogRecPtr applied = replorigin_session_get_progress(true);
   if (g->local_end == 0) {
     g->local_end = GetFlushRecPtr(nullptr);  // an earlier worker's commits end there or before
@@ -192,7 +211,7 @@ void KeepUpReceived() {
   g_received->alone = alone;
   // What was told to the peer is durable in the tables.
   uint64_t needless = full ? g->told : Min(g->told, g->released);
-  pg::Boundary([&]() -> Status {
+  UseSpool([&]() -> Status {
     Spool& spool = *g_received->spool;
     Status status = g_received->unsynced ? spool.Sync() : Status::Ok();
     if (status.ok() && needless != 0) {

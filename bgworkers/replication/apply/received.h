@@ -13,10 +13,11 @@ extern "C" {
 
 namespace pgquorum::replication::server {
 
-// Once, at the worker's start.
-void OpenReceived();
+// The files may not be what this process has written: the next stream checks them first.
+void DistrustReceived();
 
-// Ends what is under way; returns up to where the tables have the site's changes.
+// Ends what is under way, and opens the spool at the first call and after an error. Returns up to
+// where the tables have the site's changes.
 XLogRecPtr BeginStream();
 // Begins with what is not applied yet; the tables have everything up to `applied`. Sets g->applied
 // and g->received, from where on the peer is asked.

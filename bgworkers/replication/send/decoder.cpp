@@ -48,6 +48,7 @@ extern "C" {
 #include "bgworkers/replication/settings.h"
 #include "bgworkers/replication/spi_work.h"
 #include "bgworkers/replication/send/spool_place.h"
+#include "bgworkers/replication/send/spool_repairs.h"
 #include "bgworkers/replication/send/spool_state.h"
 #include "bgworkers/replication/send/standbys.h"
 #include "pgcommon/stopwatch.h"
@@ -370,10 +371,9 @@ void MakeSlot(const char* name) {
   EndWork();
 }
 
-// Returns how far the spool came: behind its newest batch, or in front of a transaction that it has
-// only a part of.
-XLogRecPtr OpenOwnSpool() {
-  return pg::Boundary([]() -> Result<XLogRecPtr> {
+// The extent ends behind the newest batch, or in front of a transaction that is there only in part.
+SpoolExtent OpenOwnSpool() {
+  return pg::Boundary([]() -> Result<SpoolExtent> {
     Result<std::unique_ptr<Spool>> opened =
         OpenSpool(kOwnChanges, g_decoder->own, g_decoder->spool_bytes);
     if (!opened.ok()) {
@@ -382,23 +382,20 @@ XLogRecPtr OpenOwnSpool() {
     g_decoder->spool = std::move(opened).value();
     g_decoder->sequence = g_decoder->spool->index().Of(g_decoder->own).received;
     SpoolReader reader = g_decoder->spool->Read(g_decoder->own, 1);
-    Result<SpoolExtent> there = ExtentOf(reader);
-    return there.ok() ? Result<XLogRecPtr>(there.value().to) : there.status();
+    return ExtentOf(reader);
   });
 }
 
 void Begin() {
   char name[NAMEDATALEN];
   DecoderSlotName(name);
-  if (SearchNamedReplicationSlot(name, true) == nullptr) {
+  const bool is_new = SearchNamedReplicationSlot(name, true) == nullptr;
+  if (is_new) {
     MakeSlot(name);
   }
-  XLogRecPtr spooled = OpenOwnSpool();
-  if (!g_decoder->spool->damage().empty()) {
-    ereport(WARNING, (errmsg("pgquorum: changes for other sites were damaged on disk: %s",
-                             g_decoder->spool->damage()[0].what.c_str()),
-                      errhint("Sites that had not applied them yet have to be set up again.")));
-  }
+  const SpoolExtent extent = OpenOwnSpool();
+  ReportOwnSpool(*g_decoder->spool, extent, is_new ? name : nullptr);
+  const XLogRecPtr spooled = extent.to;
   compat::AcquireSlot(name);
   if (spooled > GetFlushRecPtr(nullptr)) {
     ereport(

@@ -176,6 +176,17 @@ int DecoderPid() {
   return slot == nullptr ? 0 : slot->active_pid;
 }
 
+XLogRecPtr SpooledPosition() {
+  ReplicationSlot* slot = DecoderSlot();
+  if (slot == nullptr) {
+    return InvalidXLogRecPtr;
+  }
+  SpinLockAcquire(&slot->mutex);
+  const XLogRecPtr position = slot->data.confirmed_flush;
+  SpinLockRelease(&slot->mutex);
+  return position;
+}
+
 void WakeDecoder() {
   Wake(DecoderPid());
 }

@@ -45,6 +45,8 @@ void MovePosition(XLogRecPtr applied, XLogRecPtr relies_on);
 
 // 0: none is running.
 int DecoderPid();
+// The decoder has synced all changes up to here to the spool, and cannot decode them again.
+XLogRecPtr SpooledPosition();
 void WakeDecoder();
 void WakeSenders();
 

@@ -52,6 +52,8 @@ extern "C" {
 #include "base/pinned_settings.h"
 #include "bgworkers/replication/shown_numbers.h"
 #include "bgworkers/replication/send/spool_place.h"
+#include "bgworkers/replication/send/spool_watch.h"
+#include "bgworkers/replication/send/stage_lag.h"
 #include "pgcommon/stopwatch.h"
 #include "bgworkers/replication/stream_status.h"
 #include "pgcommon/boundary.h"
@@ -69,36 +71,6 @@ constexpr int64_t kSenderMark = 0x70677365;
 constexpr int kSenderNumbers = 7;
 constexpr long kLookMs = 1'000;  // for a spool that begins anew, and to say that we are here
 
-// How long what is sent takes to one stage at the peer. One position at a time is timed; when it
-// is there, the newest that has been sent since.
-class StageLag {
- public:
-  void NoteSent(XLogRecPtr position) {
-    newest_ = {position, Stopwatch::Started()};
-    timed_ = timed_.position == 0 ? newest_ : timed_;
-  }
-  void NoteReached(XLogRecPtr position) {
-    if (timed_.position != 0 && position >= timed_.position) {
-      bool all = position >= newest_.position;
-      last_us_ = (all ? newest_ : timed_).since.ElapsedUs();
-      timed_ = all ? Sent() : newest_;
-    }
-  }
-  // It grows while the peer is stuck. -1: nothing was sent yet.
-  int64_t us() const {
-    return timed_.position == 0 ? last_us_ : std::max(last_us_, timed_.since.ElapsedUs());
-  }
-
- private:
-  struct Sent {
-    XLogRecPtr position = 0;
-    Stopwatch since;
-  };
-  Sent timed_;
-  Sent newest_;
-  int64_t last_us_ = -1;
-};
-
 // An error jumps over frames, never over this.
 struct Sender {
   std::unique_ptr<SpoolReader> reader;
@@ -107,7 +79,9 @@ struct Sender {
   std::size_t offset = 0;  // in that batch
   bool in_parts = false;
   std::string decoder_stall;  // as the peer was told
+  uint16_t peer = 0;
   bool located = false;
+  bool chained = false;     // the batch before the next one was read too
   XLogRecPtr start = 0;     // the peer has everything up to here
   XLogRecPtr sent = 0;      // it was sent what ends before it, or a part of that
   XLogRecPtr complete = 0;  // all of it
@@ -184,50 +158,79 @@ bool TakeMessages() {
 
 // ---- to the peer -------------------------------------------------------------------------------
 
-void RaiseLost() {
-  ereport(ERROR,
-          (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-           errmsg("changes after %s are no longer kept for this site", LsnText(g_sender->start)),
-           errdetail("It has applied less than it had acknowledged, or this site was restored."),
-           errhint("The site has to be set up again.")));
+// The peer has all transactions that end there or before, or they are on their way.
+XLogRecPtr Delivered() {
+  const XLogRecPtr applied =
+      MyReplicationSlot == nullptr ? 0 : MyReplicationSlot->data.confirmed_flush;
+  return std::max({g_sender->start, g_sender->complete, applied});
 }
 
-// What the files have now; nothing when there is no spool yet.
-void ReadMore() {
-  g_sender->next = 0;
-  int decoder = DecoderPid();
-  if (decoder != g_sender->decoder) {  // it may have put other files in the place of those
+// Who takes a lost site's changes notices by itself that no more come (apply_lost.h).
+void NoteUnreadable() {
+  if (MyReplicationSlot != nullptr) {
+    NoteSpoolUnreadable(g_sender->peer, Delivered());
+  }
+}
+
+// A new decoder may have put other files in the place of those that were read.
+void FollowDecoder() {
+  const int decoder = DecoderPid();
+  if (decoder != g_sender->decoder && g_sender->offset == 0 && MyReplicationSlot != nullptr) {
     g_sender->decoder = decoder;
     g_sender->start = Max(g_sender->start, g_sender->complete);
     g_sender->located = false;
+    g_sender->next = g_sender->batches.size();
   }
-  pg::Boundary([]() -> Status {
-    g_sender->batches.clear();
-    if (!g_sender->located) {
-      Status sought = g_sender->reader->SeekBehind(g_sender->start);
-      if (!sought.ok()) {
-        return sought.sqlstate() == kErrFileMissing ? Status::Ok() : sought;
-      }
-      g_sender->located = true;
+}
+
+Status ReadBatches() {
+  g_sender->batches.clear();
+  if (!g_sender->located) {
+    g_sender->chained = false;
+    if (Status sought = g_sender->reader->SeekBehind(g_sender->start); !sought.ok()) {
+      return sought;
     }
-    Result<std::vector<SpooledTransaction>> read = g_sender->reader->Read(kWhatIsThere, kReadBytes);
-    if (!read.ok()) {
-      g_sender->located = read.status().sqlstate() != kErrSequenceGap;
-      return g_sender->located ? read.status() : Status::Ok();
-    }
-    g_sender->batches = std::move(read).value();
-    return Status::Ok();
+  }
+  Result<std::vector<SpooledTransaction>> read = g_sender->reader->Read(kWhatIsThere, kReadBytes);
+  g_sender->located = read.ok() || read.status().sqlstate() == kErrDamaged;
+  if (!read.ok()) {
+    return read.status();
+  }
+  g_sender->batches = std::move(read).value();
+  return Status::Ok();
+}
+
+// The end of what can be read is the end of the spool only if the decoder has synced no more.
+void ReadMore() {
+  g_sender->next = 0;
+  const XLogRecPtr spooled = SpooledPosition();  // first, as it moves on
+  const bool damaged = pg::Boundary([]() -> Result<bool> {
+    Status status = ReadBatches();
+    const std::string& code = status.sqlstate();
+    const bool known = code == kErrDamaged || code == kErrFileMissing || code == kErrSequenceGap;
+    return status.ok() || known ? Result<bool>(code == kErrDamaged) : status;
   });
+  if (g_sender->batches.empty()) {
+    damaged || Delivered() < spooled ? NoteUnreadable() : NoteSpoolReadable();
+  }
+}
+
+// Whether changes that the peer lacks should have come before this batch.
+bool LeavesGap(const SpooledTransaction& batch) {
+  const BatchHeader header = pg::Boundary([&] { return PeekBatch(batch.bytes); });
+  if (header.to <= g_sender->start) {
+    return false;
+  }
+  return Delivered() <
+         (g_sender->chained ? header.from : pg::Boundary([&] { return WholeBehind(batch.bytes); }));
 }
 
 // False: a part was sent, and more are left.
 bool SendBatch(const SpooledTransaction& batch) {
   BatchHeader header = pg::Boundary([&] { return PeekBatch(batch.bytes); });
+  g_sender->chained = true;
   if (header.to <= g_sender->start) {
     return true;  // it has that
-  }
-  if (header.from > Max(g_sender->sent, g_sender->start)) {
-    RaiseLost();
   }
   StringInfoData out;
   initStringInfo(&out);
@@ -248,7 +251,10 @@ bool SendBatch(const SpooledTransaction& batch) {
     return false;
   }
   g_sender->sent = Max(g_sender->sent, header.to);
-  g_sender->complete = header.unfinished ? g_sender->complete : Max(g_sender->complete, header.to);
+  if (!header.unfinished) {
+    g_sender->complete = Max(g_sender->complete, header.to);
+    NoteSpoolReadable();
+  }
   for (StageLag* lag : {&g_sender->to_received, &g_sender->to_durable, &g_sender->to_applied}) {
     lag->NoteSent(header.to);
   }
@@ -276,10 +282,10 @@ void SayHowFarAllAre() {
   pfree(out.data);
 }
 
-// The peer could not tell a stalled decoder from a site without writes.
+// The peer could not tell a stalled decoder or spool from a site without writes.
 void SendDecoderStall() {
   const char* reason = StallOf(StreamStage::kDecode, 0);
-  reason = reason == nullptr ? "" : reason;
+  reason = reason == nullptr ? SpoolStall() : reason;
   if (g_sender->decoder_stall == reason) {
     return;
   }
@@ -300,11 +306,16 @@ void FlushWhatFits() {
 
 // True: there may be more.
 bool SendMore() {
+  FollowDecoder();
   const bool reads = g_sender->next == g_sender->batches.size();
   if (reads) {
     ReadMore();
   }
   while (g_sender->next < g_sender->batches.size() && !pq_is_send_pending()) {
+    if (LeavesGap(g_sender->batches[g_sender->next])) {
+      NoteUnreadable();
+      return false;
+    }
     if (SendBatch(g_sender->batches[g_sender->next])) {
       ++g_sender->next;
     }
@@ -324,7 +335,7 @@ void CheckPeerIsThere() {
   if (!pq_is_send_pending() && g_sender->since_said.Lap(kLookMs)) {
     SayHowFarAllAre();
     SendDecoderStall();
-    NoteStall("");  // the sender before this one may have exited late
+    NoteStall(SpoolStall());  // the sender before this one may have exited late
   }
 }
 
@@ -434,6 +445,8 @@ void Send(FunctionCallInfo fcinfo, bool forwards) {
                                                      SpoolIdentityOf(origin), origin, 1);
   });
   g_sender->start = start;
+  g_sender->peer = static_cast<uint16_t>(PG_GETARG_INT32(2));
+  NoteSpoolReadable();
   g_sender->in_parts = GetConfigOption(pinned::kBatchPartsSetting, true, false) != nullptr;
   g_sender->since_heard = g_sender->since_said = Stopwatch::Started();
   BeginCopy();

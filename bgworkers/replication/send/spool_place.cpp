@@ -25,15 +25,25 @@ namespace {
 
 constexpr std::size_t kReadBytes = std::size_t{1} << 20;
 
+// Empty at the end, and at damage: the spool's owner reports that, and gets the rest again.
+Result<std::vector<SpooledTransaction>> ReadSound(SpoolReader& reader, std::size_t bytes) {
+  Result<std::vector<SpooledTransaction>> read = reader.Read(kWhatIsThere, bytes);
+  const Status status = read.status();
+  if (status.sqlstate() == kErrSequenceGap || status.sqlstate() == kErrDamaged) {
+    return std::vector<SpooledTransaction>();
+  }
+  return read;
+}
+
 // Nothing when there is none.
-Result<std::optional<BatchHeader>> LastBatch(SpoolReader& reader, std::size_t bytes) {
+Result<std::optional<BatchHeader>> LastBatch(SpoolReader& reader) {
   std::optional<BatchHeader> last;
   while (true) {
-    Result<std::vector<SpooledTransaction>> read = reader.Read(kWhatIsThere, bytes);
-    if (!read.ok() && read.status().sqlstate() != kErrSequenceGap) {
+    Result<std::vector<SpooledTransaction>> read = ReadSound(reader, kReadBytes);
+    if (!read.ok()) {
       return read.status();
     }
-    if (!read.ok() || read.value().empty()) {
+    if (read.value().empty()) {
       return last;
     }
     Result<BatchHeader> header = PeekBatch(read.value().back().bytes);
@@ -41,9 +51,6 @@ Result<std::optional<BatchHeader>> LastBatch(SpoolReader& reader, std::size_t by
       return header.status();
     }
     last = header.value();
-    if (bytes == 1) {
-      return last;
-    }
   }
 }
 
@@ -93,6 +100,7 @@ Result<std::unique_ptr<Spool>> OpenSpool(uint16_t sender, Origin origin, uint64_
   SpoolOptions options;
   options.max_bytes = max_bytes;
   options.peer_max_bytes = max_bytes;
+  options.keep_behind_damage = sender == kOwnChanges;  // a peer sends its changes again
   Status made = PosixFileSystem().MakeDirectory(kSpoolParent);
   if (!made.ok()) {
     return made;
@@ -107,19 +115,23 @@ Result<SpoolExtent> ExtentOf(SpoolReader& reader) {
   if (!sought.ok()) {
     return sought.sqlstate() == kErrFileMissing ? Result<SpoolExtent>(extent) : sought;
   }
-  Result<std::optional<BatchHeader>> first = LastBatch(reader, 1);
-  if (!first.ok() || !first.value()) {
+  Result<std::vector<SpooledTransaction>> first = ReadSound(reader, 1);
+  if (!first.ok() || first.value().empty()) {
     return first.ok() ? Result<SpoolExtent>(extent) : first.status();
   }
-  // The beginning of a transaction that goes on here is gone.
-  extent.from = first.value()->continues ? first.value()->to : first.value()->from;
+  const std::string& oldest = first.value().front().bytes;
+  Result<uint64_t> from = WholeBehind(oldest);
+  if (!from.ok()) {
+    return from.status();
+  }
+  extent.from = from.value();
   sought = reader.SeekBehind(UINT64_MAX);
   Result<std::optional<BatchHeader>> last =
-      sought.ok() ? LastBatch(reader, kReadBytes) : Result<std::optional<BatchHeader>>(sought);
+      sought.ok() ? LastBatch(reader) : Result<std::optional<BatchHeader>>(sought);
   if (!last.ok()) {
     return last.status();
   }
-  const BatchHeader& newest = last.value().value_or(*first.value());
+  const BatchHeader newest = last.value().value_or(PeekBatch(oldest).value());
   extent.to = newest.unfinished ? newest.from : newest.to;
   return extent;
 }
