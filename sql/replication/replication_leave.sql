@@ -75,10 +75,48 @@ BEGIN
 END
 $$;
 
+-- Values of a table that are in none of its rows go into the conflict log, which outlasts the group. Returns how many.
+CREATE FUNCTION pgquorum_internal.log_withheld_values(target regclass, with_dead_letters boolean) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  own CONSTANT integer := (SELECT site_id FROM pgquorum_internal.replication_group);
+  has_state CONSTANT boolean := EXISTS (SELECT FROM pgquorum_internal.row_state WHERE relation = target);
+  logged bigint;
+BEGIN
+  WITH displaced AS (DELETE FROM pgquorum_internal.displaced_row WHERE relation = target RETURNING *),
+       letter AS (DELETE FROM pgquorum_internal.dead_letter
+                  WHERE with_dead_letters AND table_name IN (target::text, array_to_string(parse_ident(target::text), '.')) RETURNING *)
+  INSERT INTO pgquorum_internal.replication_conflict (table_name, outcome, strategy, remote_site_id, remote_time,
+                                                      kind, operation, local_site_id, local_time, local_row)
+  SELECT target::text, 'discarded', 'none', own, clock_timestamp(), v.*
+  FROM (SELECT 'displaced_row', 'insert', site_id, written_at, row_value FROM displaced
+        UNION ALL SELECT 'dead_letter', operation, remote_site_id, remote_time, remote_row FROM letter
+        UNION ALL SELECT 'row_version', 'update', site_id, written_at, row_value FROM system.row_versions(target)
+                  WHERE has_state AND NOT shown AND NOT deleted
+        UNION ALL SELECT 'counter_sums', 'update', NULL, NULL, sums FROM json_array_elements(pgquorum_internal.unshown_sums(target)) sums
+                  WHERE has_state) v;
+  GET DIAGNOSTICS logged = ROW_COUNT;
+  IF logged > 0 THEN
+    PERFORM pgquorum_internal.warn_of_withheld_values(target, own, logged);
+  END IF;
+  RETURN logged;
+END
+$$;
+
+CREATE FUNCTION pgquorum_internal.warn_of_withheld_values(target regclass, site integer, count bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RAISE WARNING 'table "%" lacks % writes that were withheld from it at site %', target, count, site USING ERRCODE = '01000',
+    DETAIL = 'They were displaced rows, dead letters, other versions of rows, or sums of counters.',
+    HINT = 'system.replication_conflicts at that site has them, with the outcome "discarded".';
+END
+$$;
+
 -- The table itself may be gone.
 CREATE FUNCTION pgquorum_internal.forget_relation(target oid) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  PERFORM pgquorum_internal.log_withheld_values(oid, true) FROM pg_class WHERE oid = target;
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   DELETE FROM pgquorum_internal.pending_copy WHERE relation = target;
   DELETE FROM pgquorum_internal.copied_transaction WHERE relation = target;
@@ -88,21 +126,23 @@ BEGIN
   DELETE FROM pgquorum_internal.row_state WHERE relation = target;
   DELETE FROM pgquorum_internal.displaced_row WHERE relation = target;
   DELETE FROM pgquorum_internal.changed_parent WHERE relation = target;
-  PERFORM pgquorum_internal.forget_dead_letters(oid::regclass::text) FROM pg_class WHERE oid = target;
 END
 $$;
 
+-- Returns the number of log_withheld_values(); up to release 0.3.0, a word.
 CREATE FUNCTION pgquorum_internal.forget_table(group_name text, asker integer, schema_name text, table_name text) RETURNS text
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   target oid := pgquorum_internal.find_table(schema_name, table_name);
+  withheld bigint;
 BEGIN
   PERFORM pgquorum_internal.asked_by(group_name, asker);
+  withheld := pgquorum_internal.log_withheld_values(target, true);  -- while the guard still says how to read them
   -- So that adopt_partitions() leaves it alone; what is kept beside rows goes once no worker can write any.
   DELETE FROM pgquorum_internal.replicated_table WHERE relation = target;
   PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
   PERFORM pgquorum_internal.forget_relation(target);
-  RETURN 'forgotten';
+  RETURN withheld;
 END
 $$;
 
@@ -134,6 +174,8 @@ SET pgquorum.replicate_ddl = off AS $$
 DECLARE
   relation text;
   g pgquorum_internal.replication_group;
+  other record;
+  withheld text;
 BEGIN
   PERFORM pgquorum_internal.require_superuser();
   g := pgquorum_internal.own_group(group_name);
@@ -163,7 +205,12 @@ BEGIN
   END IF;
   EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', table_name);
   PERFORM pgquorum_internal.await_others('The other sites no longer capture changes of the table; retry the call.');
-  PERFORM pgquorum_internal.ask_others('SELECT pgquorum_internal.forget_table' || relation);
+  FOR other IN SELECT site_id, conninfo FROM pgquorum_internal.replication_site ORDER BY site_id LOOP
+    withheld := pgquorum_internal.ask_site(other.conninfo, 'SELECT pgquorum_internal.forget_table' || relation);
+    IF withheld ~ '^[1-9]' THEN
+      PERFORM pgquorum_internal.warn_of_withheld_values(table_name, other.site_id, withheld::bigint);
+    END IF;
+  END LOOP;
   EXECUTE 'SELECT pgquorum_internal.forget_table' || relation;
 END
 $$;
@@ -199,10 +246,17 @@ BEGIN
     EXECUTE format('LOCK TABLE %s IN SHARE ROW EXCLUSIVE MODE', target);
   END LOOP;
   IF NOT coalesce(force, false) THEN
+    IF EXISTS (SELECT FROM pgquorum_internal.departed_site WHERE awaited_site_ids <> '{}') THEN
+      RAISE EXCEPTION 'the last changes of a lost site have not reached all sites yet' USING ERRCODE = '55000',
+        DETAIL = 'Only this site may have them. With force => true it leaves all the same.',
+        HINT = 'Retry when system.replication_lost_sites is empty.';
+    END IF;
     PERFORM pgquorum_internal.await_others('Nothing was changed. With force => true this site leaves, and they may miss it.');
     PERFORM pgquorum_internal.ask_others(format('SELECT pgquorum_internal.asked_by(%L, %s)', group_name, g.site_id));
     PERFORM pgquorum_internal.ask_others(format('SELECT pgquorum_internal.site_has_left(%L, %s, %s)', group_name, g.site_id, g.site_id));
   END IF;
+  -- Dead letters stay where they are.
+  PERFORM pgquorum_internal.log_withheld_values(relation, false) FROM pgquorum_internal.replicated_table ORDER BY relation;
   FOR target IN DELETE FROM pgquorum_internal.replicated_table RETURNING relation LOOP
     PERFORM pgquorum_internal.drop_guard(target), pgquorum_internal.restore_sequences(target);
   END LOOP;
@@ -227,6 +281,7 @@ BEGIN
   DELETE FROM pgquorum_internal.site_region;
   DELETE FROM pgquorum_internal.site_zone;
   DELETE FROM pgquorum_internal.ddl_history;
+  DELETE FROM pgquorum_internal.spool_repair;
   DELETE FROM pgquorum_internal.replication_group;
 END
 $$;
@@ -281,3 +336,5 @@ REVOKE ALL ON FUNCTION pgquorum_internal.require_superuser(), pgquorum_internal.
   pgquorum_internal.forget_relation(oid), pgquorum_internal.ask_others(text), pgquorum_internal.await_others(text),
   pgquorum_internal.site_has_left(text, integer, integer),
   pgquorum_internal.asked_by(text, integer) FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgquorum_internal.log_withheld_values(regclass, boolean),
+  pgquorum_internal.warn_of_withheld_values(regclass, integer, bigint) FROM PUBLIC;
