@@ -106,7 +106,7 @@ $$;
 CREATE FUNCTION pgquorum_internal.warn_of_withheld_values(target regclass, site integer, count bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RAISE WARNING 'table "%" lacks % writes that were withheld from it at site %', target, count, site USING ERRCODE = '01000',
+  RAISE WARNING 'table "%" is no longer replicated, and lacks withheld writes at site %: %', target, site, count USING ERRCODE = '01000',
     DETAIL = 'They were displaced rows, dead letters, other versions of rows, or sums of counters.',
     HINT = 'system.replication_conflicts at that site has them, with the outcome "discarded".';
 END

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Every kind of file of a multi-master site against a flipped bit, a cut tail, a missing file and a disk that is full for a while.
-Each cell ends with equal tables, by itself or after the remedy of docs/multi-master/damaged-files.md. node1 writes, node2 applies."""
+"""Every kind of file of a multi-master site against a flipped bit, a cut tail, a missing file and a full disk. Each cell ends
+with equal tables, by itself or after the remedy of docs/multi-master/damaged-files.md. node1 writes, node2 applies."""
 import contextlib
 import dataclasses
 import itertools
@@ -36,7 +36,8 @@ def two_sites(test, kind=Sites):
 
 
 def write(sites, node="node1", length=100):
-    sites.at(node, "INSERT INTO t SELECT i, repeat('x', %s) FROM generate_series(%s, %s + 19) i", (length, first := next(IDS), first))
+    first = next(IDS)
+    sites.at(node, f"INSERT INTO t SELECT i, repeat('x', {length}) FROM generate_series({first}, {first + 19}) i")
 
 
 def spool(sites, node, sender=""):
@@ -58,7 +59,7 @@ def cut_off(sites):
     sites.await_value("node1", "SELECT sending FROM system.replication_peers", False)
 
 
-# ---- places: each brings a file into its state, and yields it with an offset for the fault ----------------------------------------
+# ---- places: each brings a file into its state, and yields it with an offset for the fault ---------------------------
 
 @contextlib.contextmanager
 def stopped(sites, node):
@@ -161,7 +162,7 @@ def slot(name):
     return place
 
 
-# ---- the table -----------------------------------------------------------------------------------------------------------------------
+# ---- the table -------------------------------------------------------------------------------------------------------
 
 @dataclasses.dataclass
 class Row:
@@ -182,8 +183,8 @@ TABLE = {
     "received changes, stopped": Row(RECEIVED + SEGMENT, received_changes_of_a_stopped_site, REPAIRED, REPAIRED, REPAIRED),
     "range": Row(ANY_SPOOL + "range-[-0-9a-f]{42}", file_beside_segments("range-*"), None, None, HARMLESS),
     "lock": Row(ANY_SPOOL + "lock", file_beside_segments("lock"), None, None, HARMLESS),
-    "unfinished segment": Row(ANY_SPOOL + SEGMENT + r"\.partial", file_beside_segments("*.partial", b"GPQSPOL1"), *3 * [HARMLESS]),
-    "segment set aside": Row(ANY_SPOOL + SEGMENT + r"\.damaged", file_beside_segments("*.damaged", b"GPQSPOL1"), *3 * [HARMLESS]),
+    "unfinished": Row(ANY_SPOOL + SEGMENT + r"\.partial", file_beside_segments("*.partial", b"GPQSPOL1"), *3 * [HARMLESS]),
+    "set aside": Row(ANY_SPOOL + SEGMENT + r"\.damaged", file_beside_segments("*.damaged", b"GPQSPOL1"), *3 * [HARMLESS]),
     "decoder's slot": Row(r"pg_replslot/pgquorum_decoder_\d+/state(\.tmp)?", slot("pgquorum_decoder_{}"), *3 * [REMOVE_SLOT]),
     "peer's slot": Row(r"pg_replslot/pgquorum_\d+_\d+/state(\.tmp)?", slot("pgquorum_{}_2"), *3 * [REMOVE_SLOT]),
 }
@@ -283,8 +284,11 @@ def fill_the_disk_of(test, name):
             for node in sites.names():  # node1 is told of node2's decoder
                 sites.await_value(node, full, True)
         else:
-            wait_for(lambda: write(sites, "node2") or sites.at("node2", "CHECKPOINT")
-                     or re.search("pg_replslot/pgquorum.*No space left", sites.log_since("node2", since)), "a slot cannot be saved")
+            def saving_fails():
+                write(sites, "node2")
+                sites.at("node2", "CHECKPOINT")
+                return re.search("pg_replslot/pgquorum.*No space left", sites.log_since("node2", since))
+            wait_for(saving_fails, "a slot cannot be saved")
     end_cell(sites)
     assert sites.postmaster("node2") == server and "reinitializing" not in sites.log_since("node2", since)
     assert not [repair for repair in repairs(sites) if repair[1]]
@@ -329,5 +333,5 @@ def other_disks_are_full(test):
         fill_the_disk_of(test, name)
 
 
-main(common_damage, the_disk_of_the_spools_is_full, damage_in_front_of_a_peer_costs_no_copy, flipped_bits, cut_tails, missing_files,
-     other_disks_are_full)
+main(common_damage, the_disk_of_the_spools_is_full, damage_in_front_of_a_peer_costs_no_copy, flipped_bits, cut_tails,
+     missing_files, other_disks_are_full)

@@ -4,11 +4,9 @@ import contextlib
 import os
 import signal
 
-import psycopg2
 from pgquorum_tap import damage, main, wait_for
 from pgquorum_tap.sites import GROUP, Sites
 
-NOT_YET = (psycopg2.OperationalError, psycopg2.InterfaceError)
 INSERT = "INSERT INTO t SELECT i, repeat('x', 100) FROM generate_series({}, {}) i"
 
 
@@ -37,7 +35,7 @@ def remove_node3(sites, worker):
 
 def await_agreement(sites, rows):
     for node in sites.names():
-        wait_for(lambda node=node: sites.at(node, "SELECT * FROM system.replication_lost_sites") == [], f"{node} is done", errors=NOT_YET)
+        sites.await_value(node, "SELECT count(*) FROM system.replication_lost_sites", 0)
         sites.await_value(node, "SELECT count(*) FROM t", rows)
     sites.settle("t")
 

@@ -3,8 +3,8 @@
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.sites import GROUP, Sites
 
-LOGGED = ("SELECT replace(table_name, 'public.', ''), kind, operation, local_site_id, local_row ->> 'v' FROM system.replication_conflicts"
-          " WHERE {} ORDER BY 1, 2, 3, 5")
+LOGGED = ("SELECT replace(table_name, 'public.', ''), kind, operation, local_site_id, local_row ->> 'v'"
+          " FROM system.replication_conflicts WHERE {} ORDER BY 1, 2, 3, 5")
 WAYS = {"plain": "NULL", "columns": "NULL, column_level => true", "strict": "'error'"}
 
 
@@ -46,7 +46,8 @@ def a_copy_logs_what_it_overwrites(_test, sites):
     first = "UPDATE {0} SET v = 'signed' WHERE id = 1; UPDATE {0} SET v = 'removed' WHERE id = 2; DELETE FROM {0} WHERE id = 3;" \
             " UPDATE {0} SET v = 'equal' WHERE id = 4;"
     # Row 5 has no conflict.
-    second = "UPDATE {0} SET v = 'edited' WHERE id IN (1, 3, 5); DELETE FROM {0} WHERE id = 2; UPDATE {0} SET v = 'equal' WHERE id = 4;"
+    second = "UPDATE {0} SET v = 'edited' WHERE id IN (1, 3, 5); DELETE FROM {0} WHERE id = 2;" \
+             " UPDATE {0} SET v = 'equal' WHERE id = 4;"
     at_once(sites, "".join(map(first.format, WAYS)) + "UPDATE bag SET v = 'signed'",
             "".join(map(second.format, WAYS)) + "UPDATE bag SET v = 'edited'")
     forget_each_other(sites)
@@ -69,7 +70,8 @@ def a_removed_table_leaves_its_dead_letters_and_versions(_test, sites):
     sites.heal()
     sites.settle()
     said = sites.notices("node1", f"SELECT system.remove_replicated_table('{GROUP}', 'several')")
-    assert "1 writes that were withheld from it at site 1" in said and "2 writes that were withheld from it at site 2" in said, said
+    for site in (1, 2):  # the version is at both, the dead letter at the second
+        assert f"withheld writes at site {site}: {site}" in said, said
     assert sites.at("node2", LOGGED.format("outcome = 'discarded'")) == [
         ("several", "dead_letter", "insert", 1, "refused"), ("several", "row_version", "update", 1, "hidden")]
 
@@ -84,8 +86,10 @@ def a_dissolved_group_leaves_its_displaced_rows_and_sums(_test, sites):
     loser = 3 - sites.value("SELECT id FROM person", node="node1")
     for node in ("node2", "node1"):
         assert "system.replication_conflicts" in sites.notices(node, f"SELECT system.leave_replication_group('{GROUP}')")
-        assert sites.at(node, LOGGED.format("kind = 'displaced_row'")) == [("person", "displaced_row", "insert", loser, f"at {loser}")]
-        assert sites.at(node, "SELECT local_row -> 'sums' ->> 'n' FROM system.replication_conflicts WHERE kind = 'counter_sums'") == [("-4",)]
+        assert sites.at(node, LOGGED.format("kind = 'displaced_row'")) == [
+            ("person", "displaced_row", "insert", loser, f"at {loser}")]
+        sums = "SELECT local_row -> 'sums' ->> 'n' FROM system.replication_conflicts WHERE kind = 'counter_sums'"
+        assert sites.at(node, sums) == [("-4",)]
 
 
 main(a_copy_logs_what_it_overwrites, a_removed_table_leaves_its_dead_letters_and_versions,
