@@ -413,7 +413,9 @@ CREATE VIEW system.replication_conflicts AS
 SELECT id, detected_at, table_name, kind, operation, outcome, local_site_id, local_time, remote_site_id, remote_time,
        CASE WHEN strategy IN ('error', 'skip') THEN NULL WHEN outcome = 'applied' THEN remote_site_id
             WHEN outcome = 'skipped' THEN local_site_id END AS winner_site_id,
-       CASE WHEN kind IN ('update_deleted', 'delete_updated') AND deletions IN ('win', 'lose') THEN 'deletions ' || deletions
+       CASE WHEN outcome = 'discarded' THEN 'the table stopped being replicated while no row showed this write'
+            WHEN kind = 'overwritten_by_copy' THEN 'a copy of rows replaced a version that the other site may not have seen'
+            WHEN kind IN ('update_deleted', 'delete_updated') AND deletions IN ('win', 'lose') THEN 'deletions ' || deletions
             WHEN kind = 'delete_displaced' THEN 'a displaced row is deleted with its rival or its parent'
             WHEN kind = 'insert_insert' AND inserts IS NOT NULL AND strategy = 'first_write_wins' THEN 'the row that was inserted first wins'
             WHEN kind = 'insert_insert' AND inserts IS NOT NULL AND strategy = 'last_writer_wins' THEN 'the row that was inserted last wins'
@@ -437,12 +439,14 @@ FROM pgquorum_internal.replication_conflict
 COMMENT ON VIEW system.replication_conflicts IS
   'conflicts between changes from other sites and concurrent writes; each site logs those that it detects';
 COMMENT ON COLUMN system.replication_conflicts.kind IS
-  'insert_insert, update_update, update_deleted (a change meets a deletion), delete_updated (a deletion meets a change) or '
-  'delete_displaced (this site has deleted a displaced row)';
+  'insert_insert, update_update, update_deleted (a change meets a deletion), delete_updated (a deletion meets a change), '
+  'delete_displaced (this site has deleted a displaced row) or overwritten_by_copy; with the outcome discarded: displaced_row, '
+  'dead_letter, row_version or counter_sums';
 COMMENT ON COLUMN system.replication_conflicts.operation IS 'what the other site did: insert, update or delete';
 COMMENT ON COLUMN system.replication_conflicts.outcome IS
   'applied: the remote write won; skipped: the local row won; merged: the row combines both; kept_both: all versions are kept '
-  '(system.row_versions()); dead_letter: the local row stays and the remote one becomes a dead letter';
+  '(system.row_versions()); dead_letter: the local row stays and the remote one becomes a dead letter; discarded: the '
+  'table is no longer replicated, and local_row has a write that it lacks';
 COMMENT ON COLUMN system.replication_conflicts.winner_site_id IS 'NULL when the row is made of both, and when sites are left different';
 COMMENT ON COLUMN system.replication_conflicts.local_site_id IS 'site that wrote the local row';
 COMMENT ON COLUMN system.replication_conflicts.local_row IS
