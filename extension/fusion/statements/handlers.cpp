@@ -29,6 +29,7 @@
 #include "extension/fusion/statements/relation_info.h"
 #include "extension/fusion/statements/relation_sizes.h"
 #include "extension/fusion/statements/slot_warning.h"
+#include "extension/fusion/statements/swapped_files.h"
 #include "extension/fusion/statements/upgrade_guard.h"
 #include "extension/fusion/table/table_am.h"
 
@@ -149,6 +150,7 @@ void PrepareFusionCommit(Commit& commit) {
 void SetTransactionHandlers(Handlers& handlers) {
   handlers.check_commit = [](const Commit& commit) {
     server::RefusePartialCommit();
+    RefuseSwappedFiles();
     commit.prepares ? server::RefuseToPrepareNotifications() : server::PrepareNotifications();
     server::RequireTableLocks();
   };

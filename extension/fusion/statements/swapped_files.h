@@ -1,0 +1,10 @@
+// Tools such as pg_repack exchange the files of two tables by editing pg_class, and leave their
+// access methods as they are. Between a fusion table and another one, both lose their rows.
+#pragma once
+
+namespace pgquorum::hooks {
+
+// At pre-commit, since no hook sees such an edit. Raises if the transaction has made one.
+void RefuseSwappedFiles();
+
+}  // namespace pgquorum::hooks
