@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 
 #include "base/pure.h"
 
@@ -20,7 +21,7 @@ Result<PageGuard> FetchFreshMeta(Storage& storage, uint64_t segment) {
 
 Status IndexSegment::Damage(uint32_t block, const std::string& what) const {
   return Status::Error(kErrDamaged, "page " + std::to_string(block) + " of fusion index segment " +
-                                        std::to_string(segment_) + ": " + what)
+                                        FileOf({segment_, block}) + ": " + what)
       .WithHint("REINDEX makes the index anew from its table.");
 }
 

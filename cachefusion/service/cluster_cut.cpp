@@ -92,6 +92,7 @@ Status SealCopy(const StorageFiles& copy, ClusterCut cut, const StorageIdentity&
     first.next_scn = std::max(first.next_scn, control.next_scn);
     control.visibility_map = cut.visibility_map;
     control.storage_id = identity.storage_id;
+    control.known = {};  // that was said of the original's files
     status =
         status.ok() && instance != kStandalone ? CreateControl(copy, instance, control) : status;
   }

@@ -7,6 +7,7 @@
 #include "base/storage/errors.h"
 #include "cachefusion/bug.h"
 #include "cachefusion/reconfig/redo_merge.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/tx/word.h"
 
 #include "base/pure.h"
@@ -40,6 +41,12 @@ Status DeadRedo::Open(Scan& scan) {
   if (!scan.control) {
     return Status::Ok();
   }
+  const Result<RepairedFiles> repaired =
+      RepairFilesOfLife(files_.fs, files_.directory, scan.instance);
+  if (!repaired.ok()) {
+    return repaired.status();
+  }
+  repaired_.insert(repaired_.end(), repaired.value().begin(), repaired.value().end());
   Result<std::vector<uint64_t>> removing = storage_.UnfinishedRemovals();
   if (!removing.ok()) {
     return removing.status();
@@ -47,7 +54,7 @@ Status DeadRedo::Open(Scan& scan) {
   scan.removing = std::move(removing).value();
   RedoReader& reader =
       scan.reader.emplace(files_.fs, files_.directory, scan.control->storage_id, scan.thread,
-                          scan.control->checkpoint, files_.redo_file_bytes);
+                          scan.control->checkpoint, files_.redo_file_bytes, scan.control->known);
   // What the dead instance wrote and named may be in the operating system's memory only.
   const Status synced = reader.SyncFiles();
   return synced.ok() ? files_.fs.SyncDirectory(files_.directory) : synced;
@@ -98,7 +105,7 @@ Result<DeadRedo::Scanned> DeadRedo::Finish(Scan& scan) {
   });
   if (status.ok()) {
     ++scan.control->sequence;
-    status = WriteControlSlot(files_.fs, files_.directory, scan.instance, *scan.control);
+    status = WriteControlSlots(files_.fs, files_.directory, scan.instance, *scan.control);
   }
   if (!status.ok()) {
     return status;
@@ -143,9 +150,7 @@ Result<DeadRedo::Replayed> DeadRedo::Replay(PageId page,
   if (check.value() == PageCheck::kDamaged ||
       (PGQUORUM_FUSION_BUG(kStaleImageRestored) && image != last_written_.end())) {
     if (image == last_written_.end()) {
-      return Status::Error(kErrDamaged, "page " + std::to_string(page.block) +
-                                            " of fusion segment " +
-                                            SegmentFileName(page.segment, 0) + " does not verify");
+      return UnrecoverablePage(DamagedPage(page));
     }
     image->second.copy(room.bytes, kPageBytes);
   }
@@ -169,7 +174,10 @@ Result<DeadRedo::Replayed> DeadRedo::Replay(PageId page,
     reach(reached.value());
   }
   if (!reached.ok() || !applied.ok()) {
-    return reached.ok() ? applied : reached.status();
+    return reached.ok() ? applied
+                        : Status::Error(kErrRedoGap, LostPage(page).message())
+                              .WithDetail(reached.status().detail())
+                              .WithHint(kRestoreHint);
   }
   return Replayed{std::string(room.bytes, kPageBytes), reached.value(), on_disk};
 }

@@ -6,10 +6,12 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "cachefusion/message.h"
 #include "cachefusion/service/life_files.h"
+#include "cachefusion/storage/repair.h"
 
 namespace pgquorum::fusion {
 
@@ -19,6 +21,8 @@ class DeadRedo {
 
   void Clear();
   void BeginScan(InstanceId instance, Incarnation thread) { scans_.push_back({instance, thread}); }
+  // Those that scans have repaired since the last call.
+  RepairedFiles TakeRepairs() { return std::exchange(repaired_, {}); }
   bool scanning() const { return !scans_.empty(); }
 
   struct Scanned {
@@ -65,6 +69,7 @@ class DeadRedo {
   Changes changes_;
   // From the double-write areas: pages whose last write may be torn, or not durable.
   std::map<PageId, std::string> last_written_;
+  RepairedFiles repaired_;
 };
 
 }  // namespace pgquorum::fusion

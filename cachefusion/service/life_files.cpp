@@ -5,6 +5,7 @@
 
 #include "base/storage/errors.h"
 #include "cachefusion/storage/redo_hold.h"
+#include "cachefusion/storage/repair.h"
 
 #include "base/pure.h"
 
@@ -15,6 +16,10 @@ Result<std::optional<ControlState>> ReadControlOfLife(const StorageFiles& files,
   const Result<ControlState> control = ReadControl(files.fs, files.directory, instance);
   if (!control.ok() && control.status().sqlstate() != kErrFileMissing) {
     return control.status();
+  }
+  if (Status lost = control.ok() ? Status::Ok() : CheckInstanceFiles(files.fs, files.directory);
+      !lost.ok()) {
+    return lost;
   }
   return control.ok() && control.value().incarnation == life ? std::optional(control.value())
                                                              : std::nullopt;
@@ -35,9 +40,7 @@ Result<bool> ResolveLife(const StorageFiles& files, const RosterEntry& life,
 // Whole or not at all: every joiner reads it.
 Status CreateControl(const StorageFiles& files, InstanceId instance, ControlState control) {
   control.sequence = 0;
-  std::string bytes = EncodeControl(control);
-  bytes.resize(2 * kControlSlotBytes);
-  return WriteAtomically(files.fs, files.directory, ControlName(instance), bytes);
+  return ReplaceControl(files.fs, files.directory, instance, control);
 }
 
 Status BeginLife(Storage& storage, const StorageFiles& files, uint64_t storage_id,

@@ -432,8 +432,12 @@ void PageService::PromotePast(PageId page) {
 void PageService::ReadVersion(const Action& action) {
   PageRoom room;
   storage_.pages().NoticeRemovals();
-  const Result<PageCheck> check = storage_.segments().Read(action.page, room.bytes);
-  if (!check.ok()) {
+  Result<PageCheck> check = PageCheck::kEmpty;
+  const auto read = [&] {
+    check = storage_.segments().Read(action.page, room.bytes);
+    return check.status();
+  };
+  if (!storage_.Retry(read).ok()) {
     failure_ = check.status();
     return;
   }

@@ -59,6 +59,7 @@ class Service {
   Epoch retired_in() const { return retired_in_; }
   // After an error the instance must stop.
   Status failure() const { return failure_.ok() ? pages_.failure() : failure_; }
+  RepairedFiles TakeRepairs() { return dead_redo_.TakeRepairs(); }
   // Why the recovery of a dead instance does not go on; it is tried again.
   Status recovery_problem() const {
     return scan_problem_.ok() ? pages_.recovery_problem() : scan_problem_;

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/storage/errors.h"
 #include "cachefusion/page/page.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/recovery.h"
 
 #include "base/pure.h"
@@ -107,7 +108,8 @@ Status StorageBackup::CopyRedo(uint64_t to) {
       return got.status();
     }
     if (got.value() != length) {
-      return Status::Error(kErrDamaged, "a redo file of the fusion storage is too short");
+      return DamagedFile(RedoFileName(begin_.incarnation, redo_copied_ / payload()),
+                         "is cut short");
     }
     Status status = redo_target_->Write(kRedoFileHeaderBytes + in_file, {buffer_.data(), length});
     redo_copied_ += length;
@@ -169,6 +171,7 @@ Status StorageBackup::Finish(const StorageIdentity& identity) {
     }
   }
   Release();
+  begin_.known = {RedoAddress(end_)};
   return CreateStorage(fs_, to_, identity, instance_, begin_);
 }
 

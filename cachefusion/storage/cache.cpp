@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/frame_state.h"
 
 #include "base/pure.h"
@@ -223,9 +224,7 @@ Status Cache::Load(uint32_t frame) {
     return check.status();
   }
   if (check.value() == PageCheck::kDamaged) {
-    return Status::Error(kErrDamaged, "page " + std::to_string(f.block) + " of fusion segment " +
-                                          SegmentFileName(f.segment, f.block / kSegmentPartBlocks) +
-                                          " does not verify");
+    return DamagedPage(IdOf(frame));
   }
   f.state.fetch_or(kValid, std::memory_order_acq_rel);
   return Status::Ok();

@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "cachefusion/storage/cache.h"
 #include "cachefusion/storage/frame_state.h"
+#include "cachefusion/storage/outage.h"
 
 #include "base/pure.h"
 
@@ -129,7 +130,8 @@ Status Cache::WriteCopies(const std::vector<Copy>& copies, PageRoom* pages) {
     NoticeRemovals();
     LatchHold hold(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
     // After a failed batch its images may be the only whole copies.
-    status = redo_shared_.broken.load() == 0 ? double_write_.WriteBatch(segments_, images)
+    const auto write = [&] { return double_write_.WriteBatch(segments_, images); };
+    status = redo_shared_.broken.load() == 0 ? RetryOutage(latches_, redo_shared_.broken, write)
                                              : BrokenStorage();
     if (!status.ok()) {
       redo_shared_.broken.store(1);  // before the next writer has the latch

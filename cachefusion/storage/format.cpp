@@ -13,6 +13,7 @@ namespace pgquorum::fusion {
 namespace {
 
 constexpr std::string_view kRemovalPrefix = "removing-";
+constexpr std::size_t kSectorPayloadOffset = 20;
 
 template <typename... Numbers>
 std::string Format(const char* pattern, Numbers... numbers) {
@@ -42,13 +43,15 @@ Status Malformed(const char* what) {
 
 }  // namespace
 
-std::string EncodeSector(SectorKind kind, std::string_view payload, uint32_t version) {
-  PGQUORUM_CHECK(payload.size() <= kSectorPayloadMax);
+std::string EncodeSector(SectorKind kind, std::string_view payload, uint32_t version,
+                         std::string_view extension) {
+  PGQUORUM_CHECK(payload.size() + extension.size() <= kSectorPayloadMax);
   ByteWriter out;
   out.U64(kSectorMagic);
   out.U32(version);
   out.U32(static_cast<uint32_t>(kind));
   out.Bytes(payload);
+  out.Raw(extension);
   out.Raw(std::string(kSectorBytes - sizeof(uint32_t) - out.size(), '\0'));
   out.U32(Crc32c(out.data()));
   return std::move(out).Take();
@@ -126,8 +129,13 @@ std::string EncodeControl(const ControlState& state) {
   out.U64(state.next_transaction);
   out.U64(state.next_scn);
   out.U64(state.oldest_unresolved);
+  ByteWriter known;
+  known.U64(state.known.redo.value());
+  known.U32(state.known.transaction_blocks);
+  known.Bool(state.known.whole_redo_files);
   return EncodeSector(SectorKind::kControl, out.data(),
-                      state.visibility_map ? kVisibilityMapSectorVersion : kHotSectorVersion);
+                      state.visibility_map ? kVisibilityMapSectorVersion : kHotSectorVersion,
+                      known.data());
 }
 
 Result<ControlState> DecodeControl(std::string_view sector) {
@@ -147,6 +155,8 @@ Result<ControlState> DecodeControl(std::string_view sector) {
   state.oldest_unresolved = in.U64();
   state.visibility_map =
       ByteReader(sector.substr(sizeof(kSectorMagic))).U32() == kVisibilityMapSectorVersion;
+  ByteReader known(sector.substr(kSectorPayloadOffset + payload.value().size()));
+  state.known = {RedoAddress(known.U64()), known.U32(), known.Bool()};
   return in.Finished() ? Result<ControlState>(state) : Malformed("control");
 }
 

@@ -24,7 +24,7 @@ inline constexpr std::size_t kSectorBytes = 512;
 enum class SectorKind : uint32_t {
   kStorage = 1,      // identity of the storage: first sector of the registry
   kInstance = 2,     // who uses the storage as that instance (votes.h)
-  kControl = 3,      // where recovery begins: two slots, written in turn
+  kControl = 3,      // where recovery begins: two slots, written one after the other
   kRedoFile = 4,     // first sector of a redo file
   kDoubleWrite = 5,  // first sector of the double-write file
   kTruncation = 6,   // how many pages at the beginning of a transaction table are gone
@@ -52,9 +52,10 @@ inline constexpr uint32_t kVisibilityMapSectorVersion = 6;
 inline constexpr std::size_t kSectorPayloadMax = kSectorBytes - 24;
 
 // A sector of 512 bytes: magic, version, kind, payload length, payload, zeros, checksum in the last
-// four bytes. `payload` is at most kSectorPayloadMax long.
+// four bytes. `extension` follows the payload, where earlier releases write zeros and skip what
+// they find; both together are at most kSectorPayloadMax long.
 std::string EncodeSector(SectorKind kind, std::string_view payload,
-                         uint32_t version = kSectorVersion);
+                         uint32_t version = kSectorVersion, std::string_view extension = {});
 // The payload. kErrDamaged, kErrUnknownFormat. An error also for an empty sector.
 Result<std::string> DecodeSector(SectorKind kind, std::string_view sector);
 
@@ -68,6 +69,18 @@ struct StorageIdentity {
 };
 std::string EncodeIdentity(const StorageIdentity& identity);
 Result<StorageIdentity> DecodeIdentity(std::string_view sector);
+// The registry holds its sector a second time here, unless an earlier release wrote it.
+inline constexpr std::size_t kRegistryCopyOffset = 4096;
+inline constexpr std::size_t kMaxRegistryBytes = 65 * kSectorBytes;
+
+// What the files of an instance are known to hold, so that their loss is noticed. Zeros, which
+// releases before 0.4.0 write, promise nothing.
+struct KnownExtent {
+  RedoAddress redo;                 // the thread is durable up to here
+  uint32_t transaction_blocks = 0;  // of the transaction table's files
+  // Each redo file that a record reaches exists at its full length. Not so in a backup.
+  bool whole_redo_files = false;
+};
 
 // Where the recovery of one instance begins.
 struct ControlState {
@@ -80,6 +93,7 @@ struct ControlState {
   uint64_t next_scn = 1;
   uint64_t oldest_unresolved = 1;  // every transaction before it has its final state in its page
   bool visibility_map = false;     // kVisibilityMapSectorVersion
+  KnownExtent known = {};
 };
 std::string EncodeControl(const ControlState& state);
 Result<ControlState> DecodeControl(std::string_view sector);

@@ -8,6 +8,8 @@
 
 #include <cstdint>
 
+#include "base/status.h"
+
 namespace pgquorum::fusion {
 
 using LatchId = uint32_t;
@@ -44,6 +46,9 @@ class Latches {
     Release(latch);
     return false;
   }
+  // Pauses between two attempts during an outage (outage.h), perhaps with latches held. `failures`
+  // counts from 1. False: this process gives up.
+  virtual bool AwaitStorage(const Status& /*error*/, int /*failures*/) { return false; }
 };
 
 class LatchHold {

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/redo_hold.h"
 
 #include "base/pure.h"
@@ -22,6 +23,10 @@ bool IsFreeName(std::string_view name) {
 bool AreUsable(const Locations& locations) {
   return IsFreeName(locations.registry) && IsFreeName(locations.votes) &&
          locations.registry != locations.votes;
+}
+
+Status DamagedLocations() {
+  return DamagedFile(kLocationsName, "is damaged").WithHint(kLocationsHint);
 }
 
 }  // namespace
@@ -55,16 +60,13 @@ Result<Locations> ReadLocations(FileSystem& fs, const std::string& directory) {
   const Result<std::string> payload =
       sector.ok() ? DecodeSector(SectorKind::kLocations, sector.value()) : sector;
   if (!payload.ok()) {
-    return payload.status();
+    return payload.status().sqlstate() == kErrDamaged ? DamagedLocations() : payload.status();
   }
   ByteReader in(payload.value());
   Locations locations;
   locations.registry = in.Bytes(kMaxLocationBytes);
   locations.votes = in.Bytes(kMaxLocationBytes);
-  return in.Finished() && AreUsable(locations)
-             ? Result<Locations>(locations)
-             : Status::Error(kErrDamaged,
-                             "the file \"locations\" of the fusion storage is malformed");
+  return in.Finished() && AreUsable(locations) ? Result<Locations>(locations) : DamagedLocations();
 }
 
 Status WriteLocations(FileSystem& fs, const std::string& directory, const Locations& locations) {

@@ -12,6 +12,10 @@ namespace pgquorum::fusion {
 
 // Only a storage with other names than the usual ones has this file.
 inline constexpr char kLocationsName[] = "locations";
+inline constexpr char kLocationsHint[] =
+    "Stop the servers, rename the files of ocr_location and voting_disk_location to \"registry\" "
+    "and "
+    "\"votes\", and remove \"locations\".";
 
 struct Locations {
   std::string registry{kRegistryName};

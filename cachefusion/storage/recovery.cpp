@@ -14,6 +14,7 @@
 #include "base/storage/errors.h"
 #include "base/storage/large_memory.h"
 #include "cachefusion/page/page_change.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/double_write.h"
 #include "cachefusion/storage/redo_log.h"
 #include "cachefusion/storage/segment_store.h"
@@ -156,8 +157,7 @@ class Replay {
     for (const Work& work : run) {
       const char* found = RoomFor(behind + work.id.block - begin.block);
       if (CheckPage(found, work.id) == PageCheck::kDamaged) {
-        return Status::Error(kErrDamaged, "page " + std::to_string(work.id.block) + " of segment " +
-                                              std::to_string(work.id.segment) + " does not verify");
+        return UnrecoverablePage(DamagedPage(work.id));
       }
       char* page = RoomFor(changed_.size());  // never behind `found`
       if (page != found) {
@@ -184,11 +184,10 @@ class Replay {
       return Status::Ok();
     }
     if (header.psn < change.psn_before.value()) {
-      return Status::Error(kErrDamaged, "redo of a page begins after what its file holds")
-          .WithDetail("Segment " + std::to_string(id.segment) + ", block " +
-                      std::to_string(id.block) + ": version " + std::to_string(header.psn) +
-                      " in the file, " + std::to_string(change.psn_before.value()) +
-                      " in the redo.");
+      return UnrecoverablePage(LostPage(id))
+          .WithDetail("The file has version " + std::to_string(header.psn) +
+                      ", and the redo continues version " +
+                      std::to_string(change.psn_before.value()) + ".");
     }
     Status applied = ApplyDelta(page, change.delta());
     if (!applied.ok()) {
@@ -322,7 +321,7 @@ Status ReplayThread(FileSystem& fs, const std::string& directory, InstanceId ins
   const ControlState& control = report.control;
   auto reader_at = [&](RedoAddress address) {
     return RedoReader(fs, directory, control.storage_id, control.incarnation, address,
-                      options.redo_file_bytes);
+                      options.redo_file_bytes, control.known);
   };
   RecoveryCounters unwatched = {};
   RecoveryCounters& counters = options.counters != nullptr ? *options.counters : unwatched;
@@ -367,19 +366,28 @@ Result<StorageIdentity> ReadIdentity(FileSystem& fs, const std::string& director
     return names.status();
   }
   Result<std::string> bytes =
-      ReadWhole(fs, JoinPath(directory, names.value().registry), 65 * kSectorBytes);
+      ReadWhole(fs, JoinPath(directory, names.value().registry), kMaxRegistryBytes);
   if (!bytes.ok()) {
     return bytes.status();
   }
-  return DecodeIdentity(std::string_view(bytes.value()).substr(0, kSectorBytes));
+  const std::string_view file = bytes.value();
+  for (const std::size_t offset : {std::size_t{0}, kRegistryCopyOffset}) {
+    Result<StorageIdentity> identity =
+        DecodeIdentity(file.substr(std::min(offset, file.size()), kSectorBytes));
+    if (identity.status().sqlstate() != kErrDamaged) {
+      return identity;
+    }
+  }
+  return DamagedFile(names.value().registry, "is damaged");
 }
 
 Status WriteIdentity(FileSystem& fs, const std::string& directory,
                      const StorageIdentity& identity) {
   const Result<Locations> names = ReadLocations(fs, directory);
-  return names.ok()
-             ? WriteAtomically(fs, directory, names.value().registry, EncodeIdentity(identity))
-             : names.status();
+  const std::string sector = EncodeIdentity(identity);
+  const std::string gap(kRegistryCopyOffset - kSectorBytes, '\0');
+  return names.ok() ? WriteAtomically(fs, directory, names.value().registry, sector + gap + sector)
+                    : names.status();
 }
 
 Status CreateStorage(FileSystem& fs, const std::string& directory, const StorageIdentity& identity,
@@ -398,7 +406,7 @@ Status CreateStorage(FileSystem& fs, const std::string& directory, const Storage
     control.sequence = 1;
     control.storage_id = identity.storage_id;
     control.clean = !begin;
-    status = WriteControlSlot(fs, directory, instance, control);
+    status = WriteControlSlots(fs, directory, instance, control);
   }
   return status.ok() ? WriteIdentity(fs, directory, identity) : status;
 }
@@ -409,7 +417,8 @@ Result<RecoveryReport> Recover(FileSystem& fs, const std::string& directory, Ins
   if (!identity.ok()) {
     return identity.status();
   }
-  Result<ControlState> control = ReadControl(fs, directory, instance);
+  const Status checked = CheckInstanceFiles(fs, directory);
+  Result<ControlState> control = checked.ok() ? ReadControl(fs, directory, instance) : checked;
   if (!control.ok()) {
     return control.status();
   }
@@ -417,7 +426,12 @@ Result<RecoveryReport> Recover(FileSystem& fs, const std::string& directory, Ins
     return Status::Error(kErrForeignStorage,
                          "the control file in \"" + directory + "\" is of another storage");
   }
+  const Result<RepairedFiles> repaired = RepairFilesOfLife(fs, directory, instance);
+  if (!repaired.ok()) {
+    return repaired.status();
+  }
   RecoveryReport report;
+  report.repaired = repaired.value();
   report.control = control.value();
   report.clean = report.control.clean;
   if (!report.clean) {

@@ -20,6 +20,7 @@
 #include "base/status.h"
 #include "base/storage/file.h"
 #include "cachefusion/storage/format.h"
+#include "cachefusion/storage/repair.h"
 
 namespace pgquorum::fusion {
 
@@ -54,6 +55,7 @@ struct RecoveryReport {
   uint64_t skipped = 0;  // the page had them
   uint64_t redo_bytes = 0;
   int torn_pages = 0;  // repaired
+  RepairedFiles repaired;
 };
 
 // Makes the files of a storage, the registry last: until then there is none. Refuses a directory

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/format.h"
 
 #include "base/pure.h"
@@ -20,7 +21,8 @@ Result<RedoHold> ReadRedoHold(FileSystem& fs, const std::string& directory) {
   const Result<std::string> payload =
       sector.ok() ? DecodeSector(SectorKind::kRedoHold, sector.value()) : sector;
   if (!payload.ok()) {
-    return payload.status();
+    return payload.status().sqlstate() == kErrDamaged ? DamagedFile(kRedoHoldName, "is damaged")
+                                                      : payload.status();
   }
   ByteReader in(payload.value());
   RedoHold hold{in.U64(), in.U32(), in.U64(), Incarnation(in.U64()), {}};

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/outage.h"
 
 #include "base/pure.h"
 
@@ -34,8 +35,8 @@ Status RedoLog::Start(uint64_t storage_id, Incarnation incarnation) {
   shared_.insert.store(kFirstRedoAddress);
   shared_.durable.store(kFirstRedoAddress);
   file_.reset();
-  Result<File*> file = FileFor(kFirstRedoAddress);
-  return file.ok() ? Status::Ok() : file.status();
+  shared_.files.store(0);
+  return RetryOutage(latches_, shared_.broken, [this] { return MakeFilesUpTo(kFirstRedoAddress); });
 }
 
 Status RedoLog::Broken(Status status) {
@@ -64,7 +65,7 @@ Result<RedoRange> RedoLog::Append(std::string& bytes) {
       begin = shared_.insert.load(std::memory_order_relaxed);
       fits = begin + bytes.size() - shared_.durable.load(std::memory_order_acquire) <= ring_bytes_;
       if (fits) {
-        SealRecord(bytes, incarnation(), RedoAddress(begin));
+        SealRecord(bytes, incarnation(), RedoAddress(begin), durable());
         CopyIn(begin, bytes);
         shared_.insert.store(begin + bytes.size(), std::memory_order_release);
       }
@@ -95,7 +96,8 @@ Status RedoLog::Flush(RedoAddress to) {
       status = BrokenStorage();
     } else if (durable() < to) {
       uint64_t last = end().value();
-      status = WriteOut(durable().value(), last);
+      status =
+          RetryOutage(latches_, shared_.broken, [&] { return WriteOut(durable().value(), last); });
       if (status.ok()) {
         shared_.flushes.fetch_add(1, std::memory_order_relaxed);
         shared_.durable.store(last, std::memory_order_release);
@@ -112,6 +114,9 @@ Status RedoLog::Flush(RedoAddress to) {
 }
 
 Status RedoLog::WriteOut(uint64_t from, uint64_t to) {
+  if (Status made = MakeFilesUpTo(to); !made.ok()) {
+    return made;
+  }
   while (from < to) {
     Result<File*> file = FileFor(from);
     if (!file.ok()) {
@@ -138,38 +143,45 @@ Status RedoLog::WriteOut(uint64_t from, uint64_t to) {
   return Status::Ok();
 }
 
+Status RedoLog::MakeFile(uint64_t number) {
+  const std::string path = JoinPath(directory_, RedoFileName(incarnation(), number));
+  const std::string partial = path + std::string(kPartial);
+  Status status = CreateZeroFilled(fs_, partial, file_bytes_);
+  if (status.ok()) {
+    const Result<std::unique_ptr<File>> file = fs_.Open(partial, OpenMode::kReadWrite);
+    status = file.ok()
+                 ? file.value()->WriteDurably(
+                       0, EncodeRedoFileHeader(shared_.storage_id.load(), incarnation(), number))
+                 : file.status();
+  }
+  if (status.ok()) {
+    status = fs_.Rename(partial, path);
+  }
+  return status.ok() ? fs_.SyncDirectory(directory_) : status;
+}
+
+// Before the first byte of a record that reaches into them, so that no crash leaves one missing.
+Status RedoLog::MakeFilesUpTo(uint64_t end) {
+  while (shared_.files.load() <= (end + kRedoHeaderBytes) / payload()) {
+    if (Status made = MakeFile(shared_.files.load()); !made.ok()) {
+      return made;
+    }
+    shared_.files.fetch_add(1);
+  }
+  return Status::Ok();
+}
+
 Result<File*> RedoLog::FileFor(uint64_t position) {
   uint64_t number = position / payload();
   if (file_ != nullptr && file_number_ == number && file_incarnation_ == incarnation()) {
     return file_.get();
   }
-  std::string name = RedoFileName(incarnation(), number);
-  std::string path = JoinPath(directory_, name);
-  // Another process of this instance may have made it.
+  std::string path = JoinPath(directory_, RedoFileName(incarnation(), number));
   Result<std::unique_ptr<File>> file = fs_.Open(path, OpenMode::kReadWrite);
+  // Somebody has removed it. A recovery notices the gap, unless a checkpoint has passed it by then.
   if (!file.ok() && file.status().sqlstate() == kErrFileMissing) {
-    std::string partial = path + std::string(kPartial);
-    Status status = CreateZeroFilled(fs_, partial, file_bytes_);
-    if (status.ok()) {
-      file = fs_.Open(partial, OpenMode::kReadWrite);
-      status = file.status();
-    }
-    if (status.ok()) {
-      status = file.value()->Write(
-          0, EncodeRedoFileHeader(shared_.storage_id.load(), incarnation(), number));
-    }
-    if (status.ok()) {
-      status = file.value()->Sync();
-    }
-    if (status.ok()) {
-      status = fs_.Rename(partial, path);
-    }
-    if (status.ok()) {
-      status = fs_.SyncDirectory(directory_);
-    }
-    if (!status.ok()) {
-      return status;
-    }
+    const Status made = MakeFile(number);
+    file = made.ok() ? fs_.Open(path, OpenMode::kReadWrite) : made;
   }
   if (!file.ok()) {
     return file.status();

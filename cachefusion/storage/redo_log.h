@@ -23,6 +23,7 @@ namespace pgquorum::fusion {
 struct RedoShared {
   std::atomic<uint64_t> insert;   // end of the records in the ring
   std::atomic<uint64_t> durable;  // everything before is
+  std::atomic<uint64_t> files;    // how many the thread has made
   std::atomic<uint64_t> incarnation;
   std::atomic<uint64_t> storage_id;
   // An I/O error: what is durable is not known any more. Only a recovery clears it.
@@ -71,6 +72,9 @@ class RedoLog {
   uint64_t payload() const { return file_bytes_ - kRedoFileHeaderBytes; }
   void CopyIn(uint64_t position, std::string_view bytes);
   Status WriteOut(uint64_t from, uint64_t to);
+  Status MakeFile(uint64_t number);
+  // All that a reader needs to see that the thread ends at `end`.
+  Status MakeFilesUpTo(uint64_t end);
   // The file that holds `position`, made when it is missing.
   Result<File*> FileFor(uint64_t position);
   Status Broken(Status status);
@@ -87,16 +91,18 @@ class RedoLog {
   Incarnation file_incarnation_;
 };
 
-// Reads a dead thread back, record by record, up to the first that does not verify.
+// Reads a dead thread back, record by record, up to the first that does not verify. That one is a
+// torn write only if nothing says that it was durable: neither `known`, nor a later record.
 class RedoReader {
  public:
   RedoReader(FileSystem& fs, std::string directory, uint64_t storage_id, Incarnation incarnation,
-             RedoAddress begin, std::size_t file_bytes);
+             RedoAddress begin, std::size_t file_bytes, const KnownExtent& known = {});
 
   // Makes everything that is there durable: it was perhaps read from memory only, and what recovery
   // shows to others must not go away with the next loss of power.
   Status SyncFiles();
-  // The next record, valid until the next call; null at the end of the thread.
+  // The next record, valid until the next call; null at the end of the thread. kErrDamaged names
+  // the file.
   Result<const RedoRecord*> Next();
   // End of the last record returned.
   RedoAddress position() const { return RedoAddress(position_); }
@@ -106,6 +112,11 @@ class RedoReader {
   // files.
   Result<bool> Fill(std::size_t length);
   Result<bool> OpenFile(uint64_t number);
+  uint64_t payload() const { return file_bytes_ - kRedoFileHeaderBytes; }
+  // Whether the thread may end at the position. `out_of_bytes`: a file is short or missing there.
+  Status CheckEnd(bool out_of_bytes);
+  // Whether a record in this file, behind the position, was appended after that was durable.
+  Result<bool> ProvesDurability(uint64_t number);
 
   FileSystem& fs_;
   std::string directory_;
@@ -113,6 +124,7 @@ class RedoReader {
   Incarnation incarnation_;
   uint64_t position_;
   std::size_t file_bytes_;
+  KnownExtent known_;
   std::unique_ptr<File> file_;
   uint64_t file_number_ = 0;
   std::string window_;  // bytes of the stream from window_begin_ on

@@ -1,5 +1,7 @@
 #include "cachefusion/storage/redo_record.h"
 
+#include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "base/bytes.h"
@@ -14,12 +16,16 @@ namespace pgquorum::fusion {
 namespace {
 
 constexpr std::size_t kCrcOffset = 4;
-constexpr std::size_t kPlaceOffset = 8;
+constexpr std::size_t kDurableBackOffset = 31;
+constexpr int kTransactionBits = 56;
+// The byte is this plus the number of bits of the distance. Earlier releases have 0 to 64 there.
+constexpr unsigned kDurableBackBase = 0x81;
+constexpr unsigned kMaxDurableBackBits = 63;
 
 // Body first, so that a checksum costs no second pass over the body when the place becomes known.
 uint32_t Checksum(std::string_view bytes) {
   uint32_t body = Crc32c(bytes.substr(kRedoHeaderBytes));
-  return Crc32c(bytes.substr(kPlaceOffset, kRedoHeaderBytes - kPlaceOffset),
+  return Crc32c(bytes.substr(kRedoPlaceOffset, kRedoHeaderBytes - kRedoPlaceOffset),
                 body ^ static_cast<uint32_t>(bytes.size()));
 }
 
@@ -32,7 +38,7 @@ Status Invalid() {
 std::string EncodeRecord(const RedoRecord& record, std::string used) {
   PGQUORUM_CHECK(record.pages <= kMaxRedoPages);
   ByteWriter out(std::move(used));
-  constexpr char kLengthCrcAndPlace[kPlaceOffset + 2 * sizeof(uint64_t)] = {};
+  constexpr char kLengthCrcAndPlace[kRedoPlaceOffset + 2 * sizeof(uint64_t)] = {};
   out.Raw({kLengthCrcAndPlace, sizeof(kLengthCrcAndPlace)});
   out.U64(record.transaction);
   out.U8(static_cast<uint8_t>(record.type));
@@ -54,9 +60,14 @@ std::string EncodeRecord(const RedoRecord& record, std::string used) {
   return bytes;
 }
 
-void SealRecord(std::string& bytes, Incarnation incarnation, RedoAddress address) {
+void SealRecord(std::string& bytes, Incarnation incarnation, RedoAddress address,
+                std::optional<RedoAddress> durable) {
+  if (durable) {
+    bytes[kDurableBackOffset] =
+        static_cast<char>(kDurableBackBase + std::bit_width(address.value() - durable->value()));
+  }
   uint64_t place[] = {incarnation.value(), address.value()};
-  std::memcpy(bytes.data() + kPlaceOffset, place, sizeof(place));
+  std::memcpy(bytes.data() + kRedoPlaceOffset, place, sizeof(place));
   uint32_t crc = Checksum(bytes);
   std::memcpy(bytes.data() + kCrcOffset, &crc, sizeof(crc));
 }
@@ -82,6 +93,12 @@ Status DecodeRecord(std::string_view bytes, Incarnation incarnation, RedoAddress
       record.incarnation != incarnation || record.address != address || zero != 0 ||
       record.pages > kMaxRedoPages) {
     return Invalid();
+  }
+  record.durable = RedoAddress();
+  if (const uint64_t bits = (record.transaction >> kTransactionBits) - kDurableBackBase;
+      bits <= kMaxDurableBackBits) {
+    record.durable = address - std::min(address.value(), (uint64_t{1} << bits) - 1);
+    record.transaction &= (uint64_t{1} << kTransactionBits) - 1;
   }
   for (std::size_t i = 0; i < record.pages; ++i) {
     RedoPage& page = record.page[i];

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -21,6 +22,7 @@ enum class RedoType : uint8_t {
 inline constexpr std::size_t kMaxRedoPages = 32;
 // u32 length, u32 checksum, u64 incarnation, u64 address, u64 transaction, u8 type, u8 pages, u16 0
 inline constexpr std::size_t kRedoHeaderBytes = 36;
+inline constexpr std::size_t kRedoPlaceOffset = 8;  // of the incarnation
 // u64 segment, u32 block, u64 psn before, u32 length, then the delta
 inline constexpr std::size_t kRedoPageBytes = 24;
 
@@ -38,13 +40,17 @@ struct RedoRecord {
   std::size_t pages = 0;
   std::array<RedoPage, kMaxRedoPages> page;
   uint64_t segment = 0;  // kRemoveSegment
+  // Only read: all before it was durable when this record was appended. 0: not known.
+  RedoAddress durable;
 };
 
 // The record without its place: incarnation and address are filled in by SealRecord.
 // It uses the memory of `used`.
 std::string EncodeRecord(const RedoRecord& record, std::string used = {});
-// Places a record at `address`; its bytes stay as long as they were.
-void SealRecord(std::string& bytes, Incarnation incarnation, RedoAddress address);
+// Places a record at `address`; its bytes stay as long as they were. The distance to `durable`
+// is rounded up, and replaces the highest byte of the transaction, which no release reads.
+void SealRecord(std::string& bytes, Incarnation incarnation, RedoAddress address,
+                std::optional<RedoAddress> durable = {});
 // Views point into `bytes`. kErrDamaged when they do not verify for this thread and place; `record`
 // is then of no use.
 Status DecodeRecord(std::string_view bytes, Incarnation incarnation, RedoAddress address,

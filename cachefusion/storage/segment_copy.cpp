@@ -5,6 +5,7 @@
 
 #include "base/storage/errors.h"
 #include "cachefusion/page/page.h"
+#include "cachefusion/storage/damage.h"
 
 #include "base/pure.h"
 
@@ -12,14 +13,6 @@ namespace pgquorum::fusion {
 namespace {
 
 constexpr int kRereads = 1000;  // far longer than the write of a page takes
-
-Status Damaged(PageId id) {
-  return Status::Error(kErrDamaged, "page " + std::to_string(id.block) + " of fusion segment " +
-                                        std::to_string(id.segment >> 32) + "/" +
-                                        std::to_string(id.segment & UINT32_MAX) +
-                                        " does not verify")
-      .WithHint("system.fusion_check() says which table it belongs to.");
-}
 
 }  // namespace
 
@@ -143,7 +136,7 @@ Status SegmentCopy::Verify(PageId id, uint64_t offset, char* page) {
       return Status::Ok();
     }
   }
-  return Damaged(id);
+  return DamagedPage(id);
 }
 
 }  // namespace pgquorum::fusion

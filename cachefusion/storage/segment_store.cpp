@@ -56,6 +56,7 @@ Result<uint32_t> SegmentStore::ReadRun(PageId first, uint32_t count, char* pages
   if (file.value() != nullptr) {
     Result<std::size_t> read = file.value()->Read(uint64_t{begin} * kPageBytes, pages, size);
     if (!read.ok()) {
+      CloseFiles();  // after a remount, their handles may be stale
       return read.status();
     }
     got = read.value();
@@ -114,6 +115,12 @@ Status SegmentStore::SyncWrites() {
     created_ = false;
   }
   return Status::Ok();
+}
+
+Status SegmentStore::SyncFileOf(PageId id) {
+  const Result<File*> file = Open(id.segment, id.block / kSegmentPartBlocks);
+  const Status synced = file.ok() && file.value() != nullptr ? file.value()->Sync() : file.status();
+  return synced.ok() ? fs_.SyncDirectory(directory_) : synced;
 }
 
 Status SegmentStore::Remove(uint64_t segment) {
@@ -213,10 +220,11 @@ void SegmentStore::CloseFiles() {
 Result<uint32_t> ReadTruncation(FileSystem& fs, const std::string& directory, InstanceId instance) {
   const Result<std::string> sector =
       ReadWhole(fs, JoinPath(directory, TruncationName(instance)), kSectorBytes);
-  if (!sector.ok()) {
-    return sector.status().sqlstate() == kErrFileMissing ? Result<uint32_t>(0) : sector.status();
-  }
-  return DecodeTruncation(sector.value());
+  Result<uint32_t> pages = sector.ok() ? DecodeTruncation(sector.value()) : sector.status();
+  const Status status = pages.status();
+  return status.sqlstate() == kErrFileMissing || status.sqlstate() == kErrDamaged
+             ? Result<uint32_t>(0)
+             : pages;
 }
 
 }  // namespace pgquorum::fusion

@@ -27,8 +27,8 @@ class SegmentStore {
   SegmentStore(FileSystem& fs, std::string directory, std::size_t max_open_files = 128)
       : fs_(fs), directory_(std::move(directory)), max_open_files_(max_open_files) {}
 
-  // Into `page` (kPageBytes). A page behind the end of its file is empty. A damaged page is no
-  // error here: the caller decides.
+  // Into `page` (kPageBytes). A page behind the end of its file is empty. Neither that nor a
+  // damaged page is an error here: only the caller knows whether the page was ever written.
   Result<PageCheck> Read(PageId id, char* page);
   // Up to `count` pages that follow each other, with one read and unchecked; returns how many. A
   // part of a segment ends it.
@@ -39,6 +39,8 @@ class SegmentStore {
   Status WriteRun(PageId first, std::string_view pages);
   // All writes of this object since the last call are durable, file names included.
   Status SyncWrites();
+  // What anybody has written to the page's file is durable, and so is its name.
+  Status SyncFileOf(PageId id);
   // Lets the disk begin with that.
   void BeginSync();
   // Removes the files of a segment, durably. No error when there are none.
@@ -72,7 +74,8 @@ class SegmentStore {
   bool created_ = false;
 };
 
-// How many pages at the beginning of the instance's transaction table have been discarded.
+// How many pages at the beginning of the instance's transaction table have been discarded; 0 if
+// the mark is damaged, since nothing but space depends on it.
 Result<uint32_t> ReadTruncation(FileSystem& fs, const std::string& directory, InstanceId instance);
 
 }  // namespace pgquorum::fusion

@@ -5,6 +5,8 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
+#include "cachefusion/storage/outage.h"
 #include "cachefusion/storage/redo_hold.h"
 
 #include "base/pure.h"
@@ -81,6 +83,7 @@ Status Storage::Open(const ControlState& control) {
   shared_.scn.store(control.next_scn);
   shared_.lazy_commits.store(0);
   shared_.visibility_map.store(control.visibility_map);
+  shared_.transaction_blocks.store(control.known.transaction_blocks);
   Status status = redo_.Start(control.storage_id, control.incarnation);
   if (status.ok()) {
     status = WriteControl(RedoAddress(kFirstRedoAddress), control.oldest_unresolved, false);
@@ -98,26 +101,74 @@ Status Storage::Open(const ControlState& control) {
   return status;
 }
 
-Status Storage::WriteControl(RedoAddress checkpoint, uint64_t oldest_unresolved, bool clean) {
+Status Storage::Retry(const std::function<Status()>& attempt) {
+  return RetryOutage(latches_, shared_.redo.broken, attempt);
+}
+
+ControlState Storage::CurrentControl() const {
   ControlState state;
-  state.sequence = shared_.control_sequence.load() + 1;
   state.storage_id = shared_.storage_id.load();
   state.incarnation = redo_.incarnation();
-  state.checkpoint = checkpoint;
-  state.clean = clean;
+  state.checkpoint = RedoAddress(shared_.checkpoint.load());
   state.next_transaction = shared_.next_transaction.load();
   state.next_scn = shared_.scn.load();
-  state.oldest_unresolved = oldest_unresolved;
+  state.oldest_unresolved = shared_.oldest_unresolved.load();
   state.visibility_map = shared_.visibility_map.load();
-  Status written = WriteControlSlot(fs_, directory_, instance_, state);
+  state.known = {redo_.durable(), shared_.transaction_blocks.load(), true};
+  return state;
+}
+
+Status Storage::SaveControl(ControlState state) {
+  state.sequence = shared_.control_sequence.load() + 1;
+  Status written = Retry([&] { return WriteControlSlots(fs_, directory_, instance_, state); });
   if (written.ok()) {
     shared_.control_sequence.store(state.sequence);
-    shared_.checkpoint.store(checkpoint.value());
-    shared_.checkpoints.fetch_add(1);
+    shared_.checkpoint.store(state.checkpoint.value());
+    shared_.oldest_unresolved.store(state.oldest_unresolved);
+    shared_.known_redo.store(state.known.redo.value());
+    shared_.visibility_map.store(state.visibility_map);
   } else {
     shared_.redo.broken.store(1);
   }
   return written;
+}
+
+Status Storage::WriteControl(RedoAddress checkpoint, uint64_t oldest_unresolved, bool clean) {
+  ControlState state = CurrentControl();
+  state.checkpoint = checkpoint;
+  state.clean = clean;
+  state.oldest_unresolved = oldest_unresolved;
+  if (clean) {
+    state.known = {.redo = {}, .transaction_blocks = state.known.transaction_blocks};
+  }
+  Status written = SaveControl(state);
+  if (written.ok()) {
+    shared_.checkpoints.fetch_add(1);
+  }
+  return written;
+}
+
+// Another process may have extended the file and not synced it yet.
+Status Storage::MeasureTransactionTable() {
+  const Result<uint32_t> blocks = segments_.Blocks(instance_.value());
+  if (!blocks.ok() || blocks.value() <= shared_.transaction_blocks.load()) {
+    return blocks.status();
+  }
+  Status synced = segments_.SyncFileOf({instance_.value(), blocks.value() - 1});
+  if (synced.ok()) {
+    shared_.transaction_blocks.store(blocks.value());
+  }
+  return synced;
+}
+
+Status Storage::NoteIdleRedo() {
+  const RedoAddress end = redo_.end();
+  if (std::exchange(redo_seen_, end) != end ||
+      redo_.durable().value() <= shared_.known_redo.load()) {
+    return Status::Ok();
+  }
+  LatchHold hold(latches_, kCheckpointLatch, LatchMode::kExclusive);
+  return broken() ? BrokenStorage() : SaveControl(CurrentControl());
 }
 
 Status Storage::Checkpoint(uint64_t oldest_unresolved) {
@@ -134,6 +185,9 @@ Status Storage::Checkpoint(uint64_t oldest_unresolved) {
   }
   // The control file must never name a place, or outcomes, that the thread has not reached.
   Status status = redo_.Flush(begin);
+  if (status.ok()) {
+    status = Retry([this] { return MeasureTransactionTable(); });
+  }
   if (status.ok()) {
     status = WriteControl(checkpoint, oldest_unresolved, false);
   }
@@ -157,21 +211,12 @@ Status Storage::SaveCounters(uint64_t oldest_unresolved) {
 
 Status Storage::EnableVisibilityMap() {
   LatchHold hold(latches_, kCheckpointLatch, LatchMode::kExclusive);
-  Result<ControlState> control =
-      broken() ? BrokenStorage() : ReadControl(fs_, directory_, instance_);
-  if (!control.ok() || shared_.redo_held.load() != 0) {
-    return control.status();
+  if (broken() || shared_.redo_held.load() != 0) {
+    return broken() ? BrokenStorage() : Status::Ok();
   }
-  control.value().sequence = shared_.control_sequence.load() + 1;
-  control.value().visibility_map = true;
-  Status written = WriteControlSlot(fs_, directory_, instance_, control.value());
-  if (written.ok()) {
-    shared_.control_sequence.store(control.value().sequence);
-    shared_.visibility_map.store(true);
-  } else {
-    shared_.redo.broken.store(1);
-  }
-  return written;
+  ControlState state = CurrentControl();
+  state.visibility_map = true;
+  return SaveControl(state);
 }
 
 Result<ControlState> Storage::HoldRedo() {
@@ -205,6 +250,9 @@ Status Storage::Close(uint64_t oldest_unresolved) {
     return written.status();
   }
   Status status = redo_.Flush(redo_.end());
+  if (status.ok()) {
+    status = Retry([this] { return MeasureTransactionTable(); });
+  }
   if (!status.ok()) {
     return status;
   }
@@ -215,7 +263,7 @@ Status Storage::Close(uint64_t oldest_unresolved) {
 
 // Under the double-write latch. After a failed batch its images may be the only whole copies.
 Status Storage::ClearDoubleWrite() {
-  return broken() ? BrokenStorage() : double_write_.Clear();
+  return broken() ? BrokenStorage() : Retry([this] { return double_write_.Clear(); });
 }
 
 Status Storage::ForgetSegment(uint64_t segment) {
@@ -244,22 +292,22 @@ Status Storage::RemoveSegment(uint64_t segment) {
   // No checkpoint may pass the record before the files are gone: recovery would not finish it.
   LatchHold hold(latches_, kCheckpointLatch, LatchMode::kShared);
   Status status = ForgetSegment(segment);
-  return status.ok() ? segments_.Remove(segment) : status;
+  return status.ok() ? Retry([&] { return segments_.Remove(segment); }) : status;
 }
 
 // The instances cannot log the removal at once, and the redo of some of them alone has gaps. So a
 // file voids all of it until each has its own record.
 Status Storage::RemoveEverywhere(uint64_t segment) {
   const std::string path = JoinPath(directory_, RemovalName(segment));
-  Status status = fs_.Open(path, OpenMode::kOpenOrCreate).status();
-  if (status.ok()) {
-    status = fs_.SyncDirectory(directory_);
-  }
+  Status status = Retry([&] {
+    const Status made = fs_.Open(path, OpenMode::kOpenOrCreate).status();
+    return made.ok() ? fs_.SyncDirectory(directory_) : made;
+  });
   if (status.ok()) {
     status = interconnect_->ForgetSegment(segment);
   }
   if (status.ok()) {
-    status = segments_.Remove(segment);
+    status = Retry([&] { return segments_.Remove(segment); });
   }
   if (status.ok()) {
     status = fs_.Remove(path);
@@ -274,7 +322,7 @@ Status Storage::CutSegment(uint64_t segment, uint32_t blocks) {
     LatchHold hold(latches_, kDoubleWriteLatch, LatchMode::kExclusive);
     status = ClearDoubleWrite();
     if (status.ok()) {
-      status = segments_.Cut(segment, blocks);
+      status = Retry([&] { return segments_.Cut(segment, blocks); });
     }
   }
   if (status.ok()) {
@@ -301,6 +349,14 @@ Result<uint32_t> Storage::TruncatedTransactionPages(InstanceId instance) {
   return ReadTruncation(fs_, directory_, instance);
 }
 
+Result<uint64_t> Storage::SavedOldestUnresolved(InstanceId instance) {
+  const Result<ControlState> control = ReadControl(fs_, directory_, instance);
+  if (!control.ok() && control.status().sqlstate() != kErrFileMissing) {
+    return control.status();
+  }
+  return control.ok() ? control.value().oldest_unresolved : 0;
+}
+
 Result<bool> Storage::IsBeingRemoved(uint64_t segment) {
   const Status found =
       fs_.Open(JoinPath(directory_, RemovalName(segment)), OpenMode::kRead).status();
@@ -321,15 +377,28 @@ Result<std::vector<uint64_t>> Storage::UnfinishedRemovals() {
   return segments;
 }
 
-Status WriteControlSlot(FileSystem& fs, const std::string& directory, InstanceId instance,
-                        const ControlState& state) {
+Status WriteControlSlots(FileSystem& fs, const std::string& directory, InstanceId instance,
+                         const ControlState& state) {
   Result<std::unique_ptr<File>> file =
       fs.Open(JoinPath(directory, ControlName(instance)), OpenMode::kReadWrite);
   if (!file.ok()) {
-    return file.status();
+    return file.status().sqlstate() == kErrFileMissing
+               ? ReplaceControl(fs, directory, instance, state)
+               : file.status();
   }
-  Status status = file.value()->Write(state.sequence % 2 * kControlSlotBytes, EncodeControl(state));
-  return status.ok() ? file.value()->Sync() : status;
+  // If the slots differ, the first one written is the older one.
+  const std::string sector = EncodeControl(state);
+  const Status first = file.value()->WriteDurably(state.sequence % 2 * kControlSlotBytes, sector);
+  return first.ok()
+             ? file.value()->WriteDurably((state.sequence + 1) % 2 * kControlSlotBytes, sector)
+             : first;
+}
+
+Status ReplaceControl(FileSystem& fs, const std::string& directory, InstanceId instance,
+                      const ControlState& state) {
+  std::string slot = EncodeControl(state);
+  slot.resize(kControlSlotBytes);
+  return WriteAtomically(fs, directory, ControlName(instance), slot + slot);
 }
 
 Result<ControlState> ReadControl(FileSystem& fs, const std::string& directory,
@@ -340,7 +409,7 @@ Result<ControlState> ReadControl(FileSystem& fs, const std::string& directory,
     return bytes.status();
   }
   std::string_view view = bytes.value();
-  Result<ControlState> best = Status::Error(kErrDamaged, "no slot of \"" + path + "\" verifies");
+  Result<ControlState> best = DamagedFile(ControlName(instance), "is damaged");
   for (std::size_t at = 0; at + kSectorBytes <= view.size(); at += kControlSlotBytes) {
     Result<ControlState> slot = DecodeControl(view.substr(at, kSectorBytes));
     if (!slot.ok() && slot.status().sqlstate() == kErrUnknownFormat) {

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,10 @@ struct StorageShared {
   std::atomic<uint64_t> past_images_from;  // they need the redo from here on; 0: there are none
   std::atomic<uint64_t> lazy_commits;      // where the redo of commits that nobody waited for ends
   std::atomic<bool> visibility_map;        // as in ControlState
+  // What the control file says; under the checkpoint latch.
+  std::atomic<uint64_t> oldest_unresolved;
+  std::atomic<uint64_t> known_redo;
+  std::atomic<uint32_t> transaction_blocks;
 };
 
 class Storage {
@@ -74,6 +79,9 @@ class Storage {
   Status Checkpoint(uint64_t oldest_unresolved);
   // Makes the counters in the control file current, without a checkpoint.
   Status SaveCounters(uint64_t oldest_unresolved);
+  // To be called at intervals. When no redo was appended since the last call, the control file
+  // learns how far it is durable: no later record says that of the last ones.
+  Status NoteIdleRedo();
   // Closes the storage to releases without an all-visible map, for good. None may be using it.
   // Does nothing during a backup, whose copy would not say so.
   Status EnableVisibilityMap();
@@ -92,6 +100,8 @@ class Storage {
   // their entries, and no redo that is still needed names the pages.
   Status TruncateTransactions(InstanceId instance, uint32_t pages);
   Result<uint32_t> TruncatedTransactionPages(InstanceId instance);
+  // As the instance's control file has it; 0 if there is none.
+  Result<uint64_t> SavedOldestUnresolved(InstanceId instance);
   // Segments whose removal began among several instances and has not ended. They must not be used.
   Result<std::vector<uint64_t>> UnfinishedRemovals();
   Result<bool> IsBeingRemoved(uint64_t segment);
@@ -105,6 +115,8 @@ class Storage {
 
   Status FlushRedo(RedoAddress to) { return redo_.Flush(to); }
   bool broken() const { return shared_.redo.broken.load(std::memory_order_acquire) != 0; }
+  // RetryOutage() for this storage.
+  Status Retry(const std::function<Status()>& attempt);
   Cache& pages() { return cache_; }
   RedoLog& redo() { return redo_; }
   SegmentStore& segments() { return segments_; }
@@ -113,6 +125,9 @@ class Storage {
 
  private:
   Status WriteControl(RedoAddress checkpoint, uint64_t oldest_unresolved, bool clean);
+  Status SaveControl(ControlState state);
+  ControlState CurrentControl() const;
+  Status MeasureTransactionTable();
   Status ClearDoubleWrite();
   Status RemoveEverywhere(uint64_t segment);
   static CacheMemory Lay(const StorageSizes& sizes, void* memory, StorageShared& shared);
@@ -127,12 +142,16 @@ class Storage {
   RedoLog redo_;
   Cache cache_;
   Interconnect* interconnect_ = nullptr;
+  RedoAddress redo_seen_;  // by NoteIdleRedo()
 };
 
-// The control file. The slot that is not the latest is written, so an interrupted write leaves the
-// one before.
-Status WriteControlSlot(FileSystem& fs, const std::string& directory, InstanceId instance,
-                        const ControlState& state);
+// The control file. Both slots are written, one after the other: an interrupted write leaves one
+// whole, and the loss of either loses nothing.
+Status WriteControlSlots(FileSystem& fs, const std::string& directory, InstanceId instance,
+                         const ControlState& state);
+// The same as a new file, which appears whole or not at all.
+Status ReplaceControl(FileSystem& fs, const std::string& directory, InstanceId instance,
+                      const ControlState& state);
 // The latest valid slot; kErrDamaged when there is none.
 Result<ControlState> ReadControl(FileSystem& fs, const std::string& directory, InstanceId instance);
 

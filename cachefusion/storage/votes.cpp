@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/bytes.h"
+#include "base/crc32c.h"
 #include "base/storage/errors.h"
 #include "cachefusion/storage/format.h"
 #include "cachefusion/storage/locations.h"
@@ -68,6 +69,13 @@ Result<std::optional<Vote>> ReadVote(FileSystem& fs, const std::string& director
     return std::optional<Vote>();
   }
   Result<Vote> vote = DecodeVote(sector);
+  if (vote.status().sqlstate() == kErrDamaged) {
+    Vote unknown;
+    unknown.life = uint64_t{1} << 32 | Crc32c(sector);
+    unknown.open = true;
+    unknown.damaged = true;
+    vote = unknown;
+  }
   return vote.ok() ? Result<std::optional<Vote>>(vote.value()) : vote.status();
 }
 

@@ -30,6 +30,9 @@ struct Vote {
   int64_t at = 0;        // for people: µs since 2000 by that host's clock
   std::string boot;      // which run of which kernel: locks are proof within one
   std::string host;      // for people
+  // Only read. Such a sector counts as an open vote of an unknown host whose life is its checksum,
+  // so its place is free once it has stayed the same for a lease.
+  bool damaged = false;
 };
 std::string EncodeVote(const Vote& vote);
 Result<Vote> DecodeVote(std::string_view sector);

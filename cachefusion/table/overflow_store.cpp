@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/table/visibility_map.h"
 
 #include "base/pure.h"
@@ -168,7 +169,10 @@ Result<bool> OverflowStore::ReadSome(ChainReading& reading, uint32_t from, uint3
       return guard.status();
     }
     const char* page = guard.value().page();
-    if (first && guard.value().formatted() && HeaderOf(page).kind == PageKind::kOverflow) {
+    if (!guard.value().formatted()) {
+      return LostPage(guard.value().id());
+    }
+    if (first && HeaderOf(page).kind == PageKind::kOverflow) {
       reading.serial = OverflowOn(page).serial;
     }
     if (!IsOfChain(page, reading.head, reading.serial)) {

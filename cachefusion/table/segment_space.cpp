@@ -6,6 +6,7 @@
 
 #include "base/storage/errors.h"
 #include "cachefusion/page/table_page.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/table/map_page.h"
 
 #include "base/pure.h"
@@ -58,9 +59,33 @@ Status SegmentSpace::Create() {
   return mutation.Commit().status();
 }
 
+Result<bool> SegmentSpace::Exists() {
+  const Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kShared);
+  return header.ok() ? Result<bool>(header.value().formatted()) : header.status();
+}
+
 Result<uint32_t> SegmentSpace::Blocks() {
-  Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kShared);
+  Result<PageGuard> header = Fetch(0, LatchMode::kShared);
   return header.ok() ? Result<uint32_t>(BlocksOn(header.value())) : header.status();
+}
+
+Result<PageGuard> SegmentSpace::Fetch(uint32_t block, LatchMode mode, ScanFrames* scan) {
+  Result<PageGuard> page = storage_.pages().Fetch({segment_, block}, mode, scan);
+  if (!page.ok() || page.value().formatted()) {
+    return page;
+  }
+  if (block == 0) {
+    return LostPage({segment_, 0});
+  }
+  // Once more under the header's latch, so that the segment neither grows nor shrinks meanwhile.
+  page.value().Release();
+  const Result<PageGuard> header = storage_.pages().Fetch({segment_, 0}, LatchMode::kShared);
+  page = header.ok() ? storage_.pages().Fetch({segment_, block}, mode, scan) : header.status();
+  if (page.ok() && !page.value().formatted() &&
+      (!header.value().formatted() || block < BlocksOn(header.value()))) {
+    return LostPage({segment_, block});
+  }
+  return page;
 }
 
 Result<uint32_t> SegmentSpace::AllVisibleBlocks() {
@@ -172,7 +197,7 @@ Result<uint32_t> SegmentSpace::Extend() {
   }
   uint32_t blocks = BlocksOn(header.value());
   if (blocks == 0) {
-    return Status::Error(kErrDamaged, "fusion segment has no header");
+    return LostPage({segment_, 0});
   }
   uint32_t first = HoldsRows(blocks) ? blocks : blocks + 1;
   if (first > UINT32_MAX - 2 * kMaxBlocksAdded) {

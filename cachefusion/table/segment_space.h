@@ -27,8 +27,13 @@ class SegmentSpace {
 
   // Makes the segment: header and first map. It must not exist: kErrForeignStorage.
   Status Create();
-  // With header and maps; 0 when the segment does not exist.
+  Result<bool> Exists();
+  // With header and maps. kErrDamaged when the segment does not exist.
   Result<uint32_t> Blocks();
+  // Cache::Fetch() for whoever reads rows. A block gets its first version together with its place
+  // in the header, so one before the end that was never formatted is lost: kErrDamaged. The caller
+  // holds no latch.
+  Result<PageGuard> Fetch(uint32_t block, LatchMode mode, ScanFrames* scan = nullptr);
   // For the planner: how many the last vacuum has left all-visible.
   Result<uint32_t> AllVisibleBlocks();
   Status NoteAllVisibleBlocks(uint32_t blocks);

@@ -15,7 +15,7 @@ void TableCheck::Tell(const std::string& fault) {
 }
 
 Result<bool> TableCheck::Read(uint32_t block, std::string& page) {
-  Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kShared);
+  Result<PageGuard> guard = table_.space().Fetch(block, LatchMode::kShared);
   if (guard.ok()) {
     page.assign(guard.value().page(), kPageBytes);
     return true;

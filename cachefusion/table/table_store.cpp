@@ -373,8 +373,7 @@ Status TableStore::TakeBack(RowAddress address, const Writer& writer) {
 Result<Touch> TableStore::LockOne(RowAddress address, const VersionHeader* before, RowLock lock,
                                   const Writer& writer, Visibility& visibility,
                                   VersionHeader& version) {
-  Result<PageGuard> guard =
-      storage_.pages().Fetch({segment_, address.block()}, LatchMode::kExclusive);
+  Result<PageGuard> guard = space_.Fetch(address.block(), LatchMode::kExclusive);
   if (!guard.ok()) {
     return guard.status();
   }
@@ -451,7 +450,7 @@ Result<bool> TableStore::ReadPage(uint32_t block, char* copy, ScanFrames* scan,
   if (forward != nullptr) {
     storage_.pages().ReadAhead({segment_, block}, *forward, scan);
   }
-  Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kShared, scan);
+  Result<PageGuard> guard = space_.Fetch(block, LatchMode::kShared, scan);
   if (!guard.ok()) {
     return guard.status();
   }
@@ -463,7 +462,7 @@ Result<bool> TableStore::ReadPage(uint32_t block, char* copy, ScanFrames* scan,
 }
 
 Result<std::string> TableStore::ReadVersion(RowAddress address, std::string memory) {
-  Result<PageGuard> guard = storage_.pages().Fetch({segment_, address.block()}, LatchMode::kShared);
+  Result<PageGuard> guard = space_.Fetch(address.block(), LatchMode::kShared);
   if (!guard.ok()) {
     return guard.status();
   }
@@ -472,7 +471,7 @@ Result<std::string> TableStore::ReadVersion(RowAddress address, std::string memo
 }
 
 Status TableStore::ReadHotChain(RowAddress root, HotChainCopy& copy) {
-  Result<PageGuard> guard = storage_.pages().Fetch({segment_, root.block()}, LatchMode::kShared);
+  Result<PageGuard> guard = space_.Fetch(root.block(), LatchMode::kShared);
   if (guard.ok()) {
     const bool rows = guard.value().header().kind == PageKind::kTable;
     copy.Assign(rows ? guard.value().page() : nullptr, root.slot);

@@ -33,7 +33,7 @@ Result<std::size_t> TableStore::PruneForUpdate(PageGuard& guard, Visibility& vis
 Result<PageCounts> TableStore::CollectDead(uint32_t block, Scn horizon, Visibility& visibility,
                                            std::span<const ChainLink> freed,
                                            std::vector<RowAddress>& dead) {
-  Result<PageGuard> guard = storage_.pages().Fetch({segment_, block}, LatchMode::kExclusive);
+  Result<PageGuard> guard = space_.Fetch(block, LatchMode::kExclusive);
   if (!guard.ok()) {
     return guard.status();
   }

@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 
 #include "base/pure.h"
 
@@ -38,9 +39,27 @@ Result<TxEntry> TransactionTable::Read(uint64_t number) {
   return entry;
 }
 
-Result<bool> TransactionTable::IsTruncated(uint64_t number) {
+Status TransactionTable::CheckUnwritten(uint64_t number, uint64_t oldest_running) {
+  if (number >= oldest_running) {
+    return Status::Ok();
+  }
   const Result<uint32_t> gone = storage_.TruncatedTransactionPages(instance_);
-  return gone.ok() ? Result<bool>(BlockOf(number) < gone.value()) : gone.status();
+  if (!gone.ok() || BlockOf(number) < gone.value()) {
+    return gone.ok()
+               ? Status::Error(kErrDamaged, "a row names a truncated part of the transaction table")
+               : gone.status();
+  }
+  // The last transactions of a dead instance may not have been resolved yet.
+  const Result<uint64_t> ended = oldest_running != UINT64_MAX
+                                     ? Result<uint64_t>(oldest_running)
+                                     : storage_.SavedOldestUnresolved(instance_);
+  if (!ended.ok() || number >= ended.value()) {
+    return ended.status();
+  }
+  // It may have ended since the caller looked.
+  const Result<TxEntry> entry = Read(number);
+  return entry.ok() && entry.value().unwritten ? LostPage({segment(), BlockOf(number)})
+                                               : entry.status();
 }
 
 Result<PageGuard> TransactionTable::Hold(uint64_t number) {

@@ -49,7 +49,9 @@ class TransactionTable {
 
   // As stored: a child is not followed to its parent.
   Result<TxEntry> Read(uint64_t number);
-  Result<bool> IsTruncated(uint64_t number);
+  // For an entry that a row names and whose page was never formatted. kErrDamaged if its
+  // transaction has ended. `oldest_running`: of the instance; UINT64_MAX if that does not run.
+  Status CheckUnwritten(uint64_t number, uint64_t oldest_running);
   // One record for each page that is touched; `numbers` ascend. Returns the end of the last record.
   Result<RedoAddress> Write(std::span<const uint64_t> numbers, TxEntry entry);
   // A list of at most kLongestList values in the entries from `first` on, which are nobody else's.

@@ -21,14 +21,6 @@ std::vector<uint64_t> NumbersOf(std::span<const TxWord> words) {
   return numbers;
 }
 
-Result<Outcome> RunningUnlessTruncated(TransactionTable& table, uint64_t number) {
-  const Result<bool> gone = table.IsTruncated(number);
-  if (gone.ok() && gone.value()) {
-    return Status::Error(kErrDamaged, "a row names a truncated part of the transaction table");
-  }
-  return gone.ok() ? Result<Outcome>(Outcome{}) : gone.status();
-}
-
 }  // namespace
 
 TxWord Transactions::Begin() {
@@ -291,10 +283,12 @@ Result<Outcome> Transactions::ReadOutcome(TxWord word) {
         }
         number = entry.value().value;
         break;
-      default:
-        return entry.value().unwritten && number < OldestRunning(word.instance())
-                   ? RunningUnlessTruncated(table, number)
-                   : Outcome{};
+      default: {
+        const Status lost = entry.value().unwritten
+                                ? table.CheckUnwritten(number, OldestRunning(word.instance()))
+                                : Status::Ok();
+        return lost.ok() ? Result<Outcome>(Outcome{}) : lost;
+      }
     }
   }
 }

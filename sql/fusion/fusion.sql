@@ -70,7 +70,13 @@ CREATE FUNCTION pgquorum_internal.fusion_recovery_progress(
 RETURNS SETOF record LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_recovery_progress';
 COMMENT ON FUNCTION pgquorum_internal.fusion_recovery_progress() IS 'row of system.fusion_recovery_progress';
 
-CREATE VIEW system.fusion_storage AS SELECT * FROM pgquorum_internal.fusion_storage();
+CREATE FUNCTION pgquorum_internal.fusion_repairs() RETURNS bigint
+LANGUAGE c VOLATILE STRICT AS 'MODULE_PATHNAME', 'pgquorum_fusion_repairs';
+COMMENT ON FUNCTION pgquorum_internal.fusion_repairs() IS 'damaged files of the fusion storage that this server has repaired since its start';
+REVOKE ALL ON FUNCTION pgquorum_internal.fusion_repairs() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.fusion_repairs() TO pgquorum_monitor;
+
+CREATE VIEW system.fusion_storage AS SELECT *, pgquorum_internal.fusion_repairs() AS repairs FROM pgquorum_internal.fusion_storage();
 COMMENT ON VIEW system.fusion_storage IS 'the storage of fusion tables: whether it is open, why not, and what its recovery did; no row without pgquorum.fusion_storage';
 CREATE VIEW system.fusion_cache AS SELECT * FROM pgquorum_internal.fusion_cache();
 COMMENT ON VIEW system.fusion_cache IS 'pages of fusion tables in shared memory, counted since the storage was opened; no row while it is not open';

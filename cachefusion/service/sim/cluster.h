@@ -27,6 +27,8 @@ enum class Point {
   kPreparedCommitted,
   kPreparedAborted,
   kGrantRetained,
+  kControlDamaged,
+  kOutageAwaited,
   kCount,
 };
 const char* Name(Point point);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cachefusion/service/catalog_protocol.h"
+#include "cachefusion/storage/outage.h"
 #include "cachefusion/tx/cluster_commit.h"
 
 namespace pgquorum::fusion::instances_sim {
@@ -36,7 +37,7 @@ Life::Life(Cluster& cluster)
       files_{fs_, kDirectory, kSizes.redo_file_bytes},
       memory_(mmap(nullptr, kSizes.MemoryBytes(), PROT_READ | PROT_WRITE,
                    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)),
-      latches_(scheduler_, kSizes.LatchCount()),
+      latches_(cluster, kSizes.LatchCount()),
       max_datagram_bytes_(cluster.Below(4) == 0 ? 3000 : 65'536),
       replayed_(cluster.Below(cluster.wal_end)) {
   self_.ring_weight = static_cast<uint8_t>(cluster.Below(4) * 8);
@@ -175,7 +176,8 @@ void Life::RunService(Process& process) {
     service.Turn({.timeline = kTimeline, .wal = replayed()});
     unfrozen_in_ = service.unfrozen() ? roster.epoch.value() : 0;
     Expect(service.failure());
-    Expect(service.recovery_problem());
+    const Status problem = service.recovery_problem();
+    Expect(IsOutage(problem) ? Status::Ok() : problem);  // the recovery is tried again
     scheduler_.Yield();
     const uint64_t now = NowUs();
     if (const uint64_t due = std::min(next_tick, next_datagram); due > now && !service.busy()) {

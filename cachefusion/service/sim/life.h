@@ -31,6 +31,7 @@ class Life final : public Waits, public Network {
   void Repeat(std::function<Status(Process&)> step);
   void Promote() { primary_ = true; }
   void Kill() { killed_ = shared_.stopped = true; }
+  void FailWrites(int count) { fs_.FailWrites(count); }
 
   bool primary() const { return primary_; }
   bool killed() const { return killed_; }
@@ -55,6 +56,17 @@ class Life final : public Waits, public Network {
     void operator()(void* memory) const;
   };
 
+  struct PatientLatches final : ScheduledLatches {
+    PatientLatches(Cluster& its_cluster, uint32_t count)
+        : ScheduledLatches(its_cluster.scheduler, count), cluster(its_cluster) {}
+    bool AwaitStorage(const Status& /*error*/, int /*failures*/) override {
+      cluster.Hit(Point::kOutageAwaited);
+      cluster.scheduler.Pause(kTickUs);
+      return true;
+    }
+    Cluster& cluster;
+  };
+
   void Spawn(std::function<void(Process&)> body);
   void Expect(const Status& status);
   Roster Applied();
@@ -72,7 +84,7 @@ class Life final : public Waits, public Network {
   MortalFiles fs_;
   StorageFiles files_;
   std::unique_ptr<void, Unmap> memory_;
-  ScheduledLatches latches_;
+  PatientLatches latches_;
   ServiceShared shared_ = {};
   std::array<ServiceSlot, kProcesses> slots_ = {};
   std::array<TxSlot, kProcesses> tx_slots_ = {};

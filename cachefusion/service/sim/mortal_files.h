@@ -1,6 +1,7 @@
 // The storage as one life sees it. After its kill, one write is torn and all else fails.
 #pragma once
 
+#include "base/storage/errors.h"
 #include "base/storage/file.h"
 #include "cachefusion/service/sim/scheduler.h"
 #include "cachefusion/storage/format.h"
@@ -15,6 +16,9 @@ class MortalFiles final : public FileSystem {
  public:
   MortalFiles(FileSystem& fs, Scheduler& scheduler, const std::atomic<bool>& killed)
       : fs_(fs), scheduler_(scheduler), killed_(killed) {}
+
+  // So many writes find the disk full.
+  void FailWrites(int count) { failing_writes_ = count; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode) override {
     Result<std::unique_ptr<File>> file = killed_ ? Killed() : fs_.Open(path, mode);
@@ -50,6 +54,10 @@ class MortalFiles final : public FileSystem {
     }
     Status Write(uint64_t offset, std::string_view data) override {
       files.scheduler_.Yield();
+      if (!files.killed_ && files.failing_writes_ > 0) {
+        --files.failing_writes_;
+        return Status::Error(kErrDiskFull, "the disk is full");
+      }
       if (!files.killed_) {
         return file->Write(offset, data);
       }
@@ -72,6 +80,7 @@ class MortalFiles final : public FileSystem {
   Scheduler& scheduler_;
   const std::atomic<bool>& killed_;
   std::atomic<bool> torn_ = false;
+  std::atomic<int> failing_writes_ = 0;
 };
 
 }  // namespace pgquorum::fusion::instances_sim

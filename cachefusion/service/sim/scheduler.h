@@ -17,7 +17,7 @@ using pgquorum::sim::Futex;
 using pgquorum::sim::NewFiberScheduler;
 using pgquorum::sim::Scheduler;
 
-class ScheduledLatches final : public Latches {
+class ScheduledLatches : public Latches {
  public:
   ScheduledLatches(Scheduler& scheduler, uint32_t count) : scheduler_(scheduler), latches_(count) {}
 

@@ -12,7 +12,8 @@ const char* Name(Point point) {
   constexpr std::array<const char*, static_cast<std::size_t>(Point::kCount)> kNames = {
       "page-recovered",     "bucket-moved",     "power-lost",      "commit-seen",
       "segment-removed",    "lock-granted",     "lock-value-read", "catalog-change-seen",
-      "prepared-committed", "prepared-aborted", "grant-retained"};
+      "prepared-committed", "prepared-aborted", "grant-retained",  "control-damaged",
+      "outage-awaited"};
   return kNames[static_cast<std::size_t>(point)];
 }
 
@@ -115,9 +116,27 @@ void World::Kill(bool all) {
   }
 }
 
+// One slot of a file whose slots are both whole.
+void World::DamageControlFile() {
+  const InstanceId instance(static_cast<uint8_t>(random_.Between(1, 4)));
+  const std::string path = JoinPath(kDirectory, ControlName(instance));
+  const Result<std::string> bytes = ReadWhole(cluster_.fs, path, 2 * kControlSlotBytes);
+  const auto is_whole = [&](std::size_t offset) {
+    return DecodeControl(std::string_view(bytes.value()).substr(offset, kSectorBytes)).ok();
+  };
+  if (bytes.ok() && is_whole(0) && is_whole(kControlSlotBytes)) {
+    const uint64_t slot = random_.Below(2) * kControlSlotBytes;
+    cluster_.fs.FlipBit(path, slot * 8 + random_.Below(kSectorBytes * 8));
+    cluster_.Hit(Point::kControlDamaged);
+  }
+}
+
 std::string World::Run() {
   for (int round = 0; round < 4 && cluster_.violation().empty(); ++round) {
     StartMissing();
+    if (random_.Chance(1, 4)) {
+      lives_[random_.Below(lives_.size())]->FailWrites(static_cast<int>(random_.Between(1, 10)));
+    }
     if (round > 0 && random_.Chance(1, 4)) {
       scheduler_->Pause(random_.Below(10'000));  // the next kill meets a recovery or a join
     } else {
@@ -128,6 +147,7 @@ std::string World::Run() {
     if (power) {
       cluster_.fs.PowerCycle(random_, MemoryLoss::kRandom);
       cluster_.Hit(Point::kPowerLost);
+      DamageControlFile();
     } else if (random_.Chance(1, 3)) {
       scheduler_->Pause(random_.Below(5000));
       Kill(false);

@@ -34,6 +34,7 @@ class World {
   void StartMissing();
   void AwaitSteps(uint64_t steps);
   void Kill(bool all);
+  void DamageControlFile();
 
   std::unique_ptr<Scheduler> scheduler_;
   Random random_;

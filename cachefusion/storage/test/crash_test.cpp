@@ -12,8 +12,8 @@
 namespace pgquorum::fusion {
 namespace {
 
-constexpr uint64_t kCounterSegment = 7;  // its page 0 counts the changes
-constexpr uint64_t kSegments = 3;        // 100 … 102
+constexpr uint64_t kCounterSegment = 99;  // its page 0 counts the changes
+constexpr uint64_t kSegments = 3;         // 100 … 102
 constexpr uint32_t kBlocks = 40;
 
 // What every page held after each change.

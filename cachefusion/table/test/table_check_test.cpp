@@ -55,6 +55,34 @@ class DamagedTable : public testing::Test {
   std::vector<TxSlot> slots_ = std::vector<TxSlot>(2);
 };
 
+TEST_F(DamagedTable, AFileThatIsCutShortDoesNotReadAsEmpty) {
+  const std::string name = SegmentFileName(kAccounts, 0);
+  for (const uint32_t blocks : {4, 0}) {
+    const std::unique_ptr<File> file = fs_.Open(JoinPath(kDir, name), OpenMode::kReadWrite).value();
+    ASSERT_TRUE(file->Truncate(blocks * kPageBytes).ok());
+    const std::string lost =
+        "page " + std::to_string(blocks) + " of fusion segment " + name + " is lost";
+    EXPECT_EQ(Look().at(0), lost);
+    Life life(fs_);
+    TableSession session(life.storage, slots_, 0);
+    session.Begin();
+    EXPECT_EQ(session.Visible().status().message(), lost);
+    EXPECT_EQ(session.table.ReadVersion(RowAddress::Of(5, 1), {}).status().sqlstate(), "XX001");
+    EXPECT_EQ(session.table.ReadVersion(RowAddress::Of(500, 1), {}).ok(), blocks != 0);
+    session.End();
+  }
+}
+
+TEST_F(DamagedTable, ALostOutcomeIsNoRunningTransaction) {
+  Life life(fs_);
+  const std::string name = SegmentFileName(kInstance.value(), 0);
+  fs_.Overwrite(JoinPath(kDir, name), 0, std::string(kPageBytes, '\0'));
+  TableSession session(life.storage, slots_, 0);
+  EXPECT_EQ(session.transactions.Lookup(TxWord::Of(kInstance, 1)).status().message(),
+            "page 0 of fusion segment " + name + " is lost");
+  EXPECT_EQ(session.transactions.Lookup(session.Child()).value().state, TxState::kActive);
+}
+
 TEST_F(DamagedTable, EachPageIsNamedOnce) {
   EXPECT_EQ(Look(), std::vector<std::string>());
   for (uint32_t block : {1, 3, 5}) {  // the map, and pages of rows

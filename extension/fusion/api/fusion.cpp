@@ -160,6 +160,11 @@ PGQUORUM_FUNCTION(pgquorum_fusion_storage) {
   return 0;
 }
 
+PGQUORUM_FUNCTION(pgquorum_fusion_repairs) {
+  const auto* memory = pgquorum::fusion::server::Memory();
+  PG_RETURN_INT64(memory == nullptr ? 0 : static_cast<int64>(memory->repairs.load()));
+}
+
 PGQUORUM_FUNCTION(pgquorum_fusion_recovery_progress) {
   pgquorum::api::PutRecoveryProgress(pgquorum::api::BeginRows(fcinfo));
   return 0;

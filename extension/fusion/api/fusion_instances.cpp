@@ -25,7 +25,7 @@ Shown Read(fusion::InstanceId instance) {
     Result<std::optional<fusion::Vote>> vote =
         fusion::ReadVote(PosixFileSystem(), fusion::server::Directory(), instance);
     Shown shown = {};
-    if (!vote.ok() || !vote.value()) {
+    if (!vote.ok() || !vote.value() || vote.value()->damaged) {
       return vote.ok() ? Result<Shown>(shown) : vote.status();
     }
     shown = {true, vote.value()->open, vote.value()->life, vote.value()->renewal, vote.value()->at,

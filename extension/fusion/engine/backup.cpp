@@ -206,7 +206,7 @@ void Retry(F attempt) {
 Status MakeStorageBackup(Backup& backup, Storage& storage) {
   BackupCounters& counters = Memory()->backup.storage;
   if (!IsInstance()) {
-    backup.storage = std::make_unique<StorageBackup>(PosixFileSystem(), storage, Directory(),
+    backup.storage = std::make_unique<StorageBackup>(StorageFileSystem(), storage, Directory(),
                                                      backup.In("storage"), kThisInstance,
                                                      Sizes().redo_file_bytes, counters);
     return Status::Ok();

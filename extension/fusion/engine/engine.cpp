@@ -107,6 +107,10 @@ void AwaitOpen() {
 }
 
 Status LockOnce() {
+  // The lock file would be made in an empty mount point.
+  if (Status mounted = StorageFileSystem().CheckMounted(); !mounted.ok()) {
+    return mounted;
+  }
   Status locked =
       IsInstance() ? LockAsUserOfLife(Directory(), Member().self.boot) : LockAsUser(Directory());
   if (locked.ok() && !PostmasterIsAlive()) {
@@ -144,7 +148,7 @@ void Attach() {
 }  // namespace
 
 Engine::Engine()
-    : storage(PosixFileSystem(), Directory(), ThisInstance(), Sizes(), EngineMemory(), latches,
+    : storage(StorageFileSystem(), Directory(), ThisInstance(), Sizes(), EngineMemory(), latches,
               &SegmentFiles()),
       serial(*Serial(), latches),
       transactions(storage, ThisInstance(), Slots(),
@@ -163,16 +167,14 @@ Result<TableStore*> Engine::Table(uint64_t segment) {
     return found->second.get();
   }
   auto store = std::make_unique<TableStore>(storage, segment);
-  Result<uint32_t> blocks = store->space().Blocks();
-  if (!blocks.ok()) {
-    return blocks.status();
+  const Result<bool> exists = store->space().Exists();
+  if (!exists.ok()) {
+    return exists.status();
   }
-  if (blocks.value() == 0) {
+  if (!exists.value()) {
     return Status::Error(kErrFileMissing, "the fusion storage does not hold this table")
-        .WithDetail("Segment " + std::to_string(segment >> 32) + "/" +
-                    std::to_string(segment & UINT32_MAX) + " is missing.")
-        .WithHint(
-            "Drop the table, or restore data directory and storage from system.fusion_backup().");
+        .WithDetail("File \"" + SegmentFileName(segment, 0) + "\" is missing or empty.")
+        .WithHint("Restore a backup, or TRUNCATE and reload the table.");
   }
   if (tables.size() >= kMaxTables) {
     tables.clear();  // only hints are lost

@@ -20,9 +20,11 @@ class ServerLatches : public Latches {
   bool TryAcquire(LatchId latch, LatchMode mode) override;
   void Release(LatchId latch) override;
   bool AcquireOrWait(LatchId latch) override;
+  bool AwaitStorage(const Status& error, int failures) override;
 
  private:
   PaddedLatch* locks_;
+  int64_t outage_since_ = 0;  // TimestampTz
 };
 
 }  // namespace pgquorum::fusion::server

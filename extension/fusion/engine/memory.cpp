@@ -140,4 +140,16 @@ void ReportState(OpenState state, const Status& reason) {
   ReportState(state, text);
 }
 
+void ReportRepairs(const RepairedFiles& files) {
+  g_memory->repairs.fetch_add(files.size());
+  HOLD_INTERRUPTS();
+  for (const std::string& name : files) {
+    ereport(WARNING,
+            (errcode(ERRCODE_DATA_CORRUPTED),
+             errmsg("repaired the damaged file \"%s\" of the fusion storage", name.c_str()),
+             errhint("Check the disk, and run system.fusion_check().")));
+  }
+  RESUME_INTERRUPTS();
+}
+
 }  // namespace pgquorum::fusion::server

@@ -72,10 +72,11 @@ struct SharedMemory {
   std::atomic<uint64_t> checkpoint_wanted;  // a redo address that a checkpoint is to pass
   std::atomic<uint64_t> freeze_age;         // as of the last checkpoint
   std::atomic<bool> worker;                 // there is one that has the storage open, or tries to
-  std::atomic<uint64_t> vote;   // the life that votes for this server (votes.h); 0: none
-  std::atomic<bool> vote_ends;  // the storage is closed: one last renewal says so
-  std::atomic<bool> vote_lost;  // another server has taken the storage
-  RecoveryCounters recovery;    // the phase is kNone when none runs
+  std::atomic<uint64_t> vote;     // the life that votes for this server (votes.h); 0: none
+  std::atomic<bool> vote_ends;    // the storage is closed: one last renewal says so
+  std::atomic<bool> vote_lost;    // another server has taken the storage
+  std::atomic<uint64_t> repairs;  // of damaged files
+  RecoveryCounters recovery;      // the phase is kNone when none runs
   BackupProgress backup;
   bool clustered;  // the server is a member of a cluster
   MemberMemory member;
@@ -103,5 +104,7 @@ void ChangeState(OpenState state);
 // The same with a reason, which is logged if it is a new one.
 void ReportState(OpenState state, const pg::ErrorText& reason);
 void ReportState(OpenState state, const Status& reason);
+// Logs and counts them.
+void ReportRepairs(const RepairedFiles& files);
 
 }  // namespace pgquorum::fusion::server

@@ -40,6 +40,10 @@ Position Now() {
   return now;
 }
 
+constexpr char kMarkerHint[] =
+    "If this data directory and the storage belong together, remove the file pgquorum_fusion from "
+    "the data directory.";
+
 Result<Marker> ReadMarker() {
   Result<std::string> text = ReadWhole(PosixFileSystem(), JoinPath(DataDir, kMarker), 64);
   if (!text.ok()) {
@@ -56,7 +60,8 @@ Result<Marker> ReadMarker() {
   return (fields == 1 || fields == 3) && marker.storage_id != 0
              ? Result<Marker>(marker)
              : Status::Error(kErrDamaged, std::string("file \"") + kMarker +
-                                              "\" of the data directory is damaged");
+                                              "\" of the data directory is damaged")
+                   .WithHint(kMarkerHint);
 }
 
 Status Foreign(std::string detail, std::string hint) {
@@ -139,7 +144,8 @@ Result<StorageIdentity> MakeStorage() {
 // Neither the data directory nor the storage has been exchanged or put back alone.
 Status CheckPair(const Marker& marker, const StorageIdentity& identity) {
   constexpr char kSamePair[] =
-      "Data directory and storage belong together: restore both from the same backup.";
+      "Data directory and storage belong together: restore both from the same backup. If they do, "
+      "the file pgquorum_fusion in the data directory is damaged: remove it.";
   if (marker.storage_id == 0) {
     return Status::Ok();
   }
@@ -170,9 +176,11 @@ Result<Marker> Identify() {
   if (!identity.ok() && identity.status().sqlstate() == kErrFileMissing) {
     if (marker.value().storage_id != 0) {
       return Foreign(
-          "The directory holds no storage, but this server has had one.",
-          "Check that the storage is mounted. To start a new one and permanently discard the data "
-          "of all fusion tables, remove the file pgquorum_fusion from the data directory.");
+          "The directory holds no storage, but this server has had one: " +
+              identity.status().message() + ".",
+          MissingRegistryHint() +
+              " To start a new one and permanently discard the data of all fusion tables, remove "
+              "the file pgquorum_fusion from the data directory.");
     }
     identity = MakeStorage();
   }
@@ -180,6 +188,9 @@ Result<Marker> Identify() {
     return identity.status();
   }
   Status status = CheckIdentity(identity.value());
+  if (status.ok()) {
+    status = CheckInstanceFiles(PosixFileSystem(), Directory());
+  }
   if (status.ok()) {
     status = CheckPair(marker.value(), identity.value());
   }
@@ -276,6 +287,25 @@ void WarnOfOtherLocations() {
   }
 }
 
+std::string MissingRegistryHint() {
+  const std::string hint = "Check pgquorum.fusion_storage, and that the storage is mounted. ";
+  const Result<Locations> wanted = WantedLocations();
+  const auto exists = [](std::string_view name) {
+    return access(JoinPath(Directory(), name).c_str(), F_OK) == 0;
+  };
+  return wanted.ok() && exists(wanted.value().registry)
+             ? hint + "It lacks the file \"locations\". " + kLocationsHint
+             : hint + "If only that file is lost, put it back or restore a backup.";
+}
+
+Status RepairRegistryHere() {
+  const Result<RepairedFiles> repaired = RepairRegistry(StorageFileSystem(), Directory());
+  if (repaired.ok()) {
+    ReportRepairs(repaired.value());
+  }
+  return repaired.status();
+}
+
 Result<StorageIdentity> IdentifyStorage() {
   Result<Marker> marker = Identify();
   return marker.ok() ? ReadIdentity(PosixFileSystem(), Directory()) : marker.status();
@@ -295,6 +325,10 @@ Status OpenStorage(Engine& engine) {
   if (!status.ok()) {
     return status;
   }
+  status = RepairRegistryHere();
+  if (!status.ok()) {
+    return status;
+  }
   int64_t begun = GetCurrentTimestamp();
   RecoveryOptions options;
   options.segment_files = &SegmentFiles();
@@ -303,11 +337,12 @@ Status OpenStorage(Engine& engine) {
   counters.redo_total.store(0);
   counters.pages_written.store(0);
   options.counters = &counters;
-  Result<RecoveryReport> report = Recover(PosixFileSystem(), Directory(), kThisInstance, options);
+  Result<RecoveryReport> report = Recover(StorageFileSystem(), Directory(), kThisInstance, options);
   counters.phase.store(RecoveryPhase::kNone);
   if (!report.ok()) {
     return report.status();
   }
+  ReportRepairs(report.value().repaired);
   Incarnation thread = report.value().control.incarnation;
   status = NoteOpening(marker.value(), thread);
   if (!status.ok()) {
@@ -326,7 +361,9 @@ Status OpenStorage(Engine& engine) {
     return resolution.status();
   }
   Report(report.value(), resolution.value(), begun);
-  status = WriteMarker(DataDir, {marker.value().storage_id, thread, thread});
+  status = engine.storage.Retry([&] {
+    return WriteMarker(DataDir, {marker.value().storage_id, thread, thread});
+  });
   if (status.ok()) {
     status = CheckPlace();  // the recovery may have taken longer than a lease
   }
@@ -358,7 +395,7 @@ Status WriteMarker(const std::string& data_directory, const Marker& marker) {
 }
 
 Status NoteCatalogPosition(uint64_t lsn) {
-  Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
+  Result<StorageIdentity> identity = ReadIdentity(StorageFileSystem(), Directory());
   if (!identity.ok()) {
     return identity.status();
   }
@@ -369,7 +406,7 @@ Status NoteCatalogPosition(uint64_t lsn) {
   }
   noted.catalog_position = lsn != 0 ? lsn : now.lsn;
   noted.catalog_timeline = now.timeline;
-  return WriteIdentity(PosixFileSystem(), Directory(), noted);
+  return WriteIdentity(StorageFileSystem(), Directory(), noted);
 }
 
 }  // namespace pgquorum::fusion::server

@@ -40,4 +40,9 @@ Status WriteMarker(const std::string& data_directory, const Marker& marker);
 // `lsn`: on the current timeline; 0 is all that is flushed.
 Status NoteCatalogPosition(uint64_t lsn = 0);
 
+// For the error of a directory that has no registry.
+std::string MissingRegistryHint();
+// RepairRegistry(), logged and counted.
+Status RepairRegistryHere();
+
 }  // namespace pgquorum::fusion::server

@@ -33,8 +33,15 @@ StorageSizes Sizes() {
   return sizes;
 }
 
+// These are never destroyed, like the engine that refers to them.
+MountedFiles& StorageFileSystem() {
+  static auto* const files = new MountedFiles(PosixFileSystem(), Directory());
+  return *files;
+}
+
 FileSystem& SegmentFiles() {
-  return guc::fusion_direct_io ? DirectFileSystem() : PosixFileSystem();
+  static auto* const direct = new MountedFiles(DirectFileSystem(), Directory());
+  return guc::fusion_direct_io ? *direct : StorageFileSystem();
 }
 
 uint64_t MaxRedoBytes() {

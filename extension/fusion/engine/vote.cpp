@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/storage/errors.h"
+#include "cachefusion/storage/locations.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
 
@@ -43,9 +44,34 @@ Result<Vote> NewVote(std::string boot) {
   return vote;
 }
 
+bool IsLost(const std::optional<Vote>& vote) {
+  return !vote || vote->damaged;
+}
+
 // Whoever writes pages looks at this mark before.
 void BreakStorage() {
   static_cast<StorageShared*>(EngineMemory())->redo.broken.store(1);
+}
+
+// A vote that is gone or damaged says nothing about another server. It is read twice, because a
+// read can also meet that server's write.
+Status RestoreVote(uint64_t life) {
+  const auto read = [] { return ReadVote(StorageFileSystem(), Directory(), kThisInstance); };
+  const Result<std::optional<Vote>> first = read();
+  if (!first.ok() || !IsLost(first.value())) {
+    return first.status();
+  }
+  const Result<std::optional<Vote>> second = read();
+  if (!second.ok() || !IsLost(second.value())) {
+    return second.status();
+  }
+  const Result<std::string> boot = KernelId();
+  Result<Vote> vote = boot.ok() ? NewVote(boot.value()) : boot.status();
+  if (!vote.ok()) {
+    return vote.status();
+  }
+  vote.value().life = life;
+  return ReplaceVote(kThisInstance, vote.value(), true);
 }
 
 Status Renew() {
@@ -55,8 +81,10 @@ Status Renew() {
     return Status::Ok();
   }
   bool ends = memory.vote_ends.load();
-  Result<bool> mine =
-      RenewVote(PosixFileSystem(), Directory(), kThisInstance, life, !ends, GetCurrentTimestamp());
+  const Status restored = RestoreVote(life);
+  Result<bool> mine = restored.ok() ? RenewVote(StorageFileSystem(), Directory(), kThisInstance,
+                                                life, !ends, GetCurrentTimestamp())
+                                    : restored;
   if (!mine.ok()) {
     return mine.status();
   }
@@ -95,12 +123,22 @@ Status Renew() {
   proc_exit(0);
 }
 
+std::string VotesName() {
+  const Result<Locations> names = ReadLocations(StorageFileSystem(), Directory());
+  return names.ok() ? names.value().votes : std::string(kVotesName);
+}
+
 uint64_t NowMs() {
   auto now = std::chrono::steady_clock::now().time_since_epoch();
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
 }
 
 Status MayBeInUse(const Vote& last, std::string hint) {
+  if (last.damaged) {
+    return Status::Error(kErrInUse,
+                         "a vote in file \"" + VotesName() + "\" of the fusion storage is damaged")
+        .WithHint("Unless another server renews it, this one opens the storage in some seconds.");
+  }
   return Status::Error(kErrInUse, "a server on another host may have the fusion storage open")
       .WithDetail("Host \"" + last.host + "\" has not closed it.")
       .WithHint(std::move(hint));
@@ -114,6 +152,14 @@ Result<std::string> KernelId() {
     std::erase(id.value(), '\n');
   }
   return id;
+}
+
+Status ReplaceVote(InstanceId instance, const Vote& vote, bool repairs) {
+  Status written = WriteVote(StorageFileSystem(), Directory(), instance, vote);
+  if (written.ok() && repairs) {
+    ReportRepairs({VotesName()});
+  }
+  return written;
 }
 
 Status TakePlace() {
@@ -139,7 +185,7 @@ Status TakePlace() {
   if (!vote.ok()) {
     return vote.status();
   }
-  Status written = WriteVote(PosixFileSystem(), Directory(), kThisInstance, vote.value());
+  Status written = ReplaceVote(kThisInstance, vote.value(), there && there->damaged);
   if (!written.ok()) {
     return written;
   }

@@ -5,6 +5,7 @@
 // Include after extension/fusion/engine/engine.h.
 #pragma once
 
+#include "cachefusion/storage/votes.h"
 #include "extension/fusion/engine/engine.h"
 
 namespace pgquorum::fusion::server {
@@ -18,5 +19,8 @@ Status TakePlace();
 void LeavePlace();
 // RX300 when another server has taken the place meanwhile.
 Status CheckPlace();
+
+// WriteVote(). `repairs`: the last one was damaged, which is logged and counted.
+Status ReplaceVote(InstanceId instance, const Vote& vote, bool repairs);
 
 }  // namespace pgquorum::fusion::server

@@ -103,6 +103,9 @@ Status Tick(Worker& worker) {
   if (status.ok()) {
     status = storage.FlushRedo(storage.redo().end());
   }
+  if (status.ok()) {
+    status = storage.NoteIdleRedo();
+  }
   if (!status.ok()) {
     return status;
   }
@@ -132,7 +135,16 @@ Status Tick(Worker& worker) {
 
 void Work(Worker& worker) {
   pg::ErrorText error = {};
-  if (!pg::Attempt([&]() -> Status { return Tick(worker); }, error)) {
+  const auto tick = [&]() -> Status {
+    Status status = Tick(worker);
+    // What has failed without breaking the storage is done again by the next checkpoint.
+    if (IsOutage(status) && !worker.engine->storage.broken()) {
+      ereport(LOG, (errmsg("could not finish a fusion checkpoint: %s", status.message().c_str())));
+      return Status::Ok();
+    }
+    return status;
+  };
+  if (!pg::Attempt(tick, error)) {
     worker.engine->storage.shared().redo.broken.store(1);
     strlcpy(error.hint, "Fix the problem reported in the server log and restart the server.",
             sizeof(error.hint));

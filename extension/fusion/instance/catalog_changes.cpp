@@ -357,7 +357,7 @@ void NoteCatalogCommit() {
   pg::ErrorText error = {};
   const auto note = [&] {
     const LatchHold hold(engine.latches, kRegistryLatch, LatchMode::kExclusive);
-    return NoteCatalogPosition(XactLastCommitEnd);
+    return engine.storage.Retry([] { return NoteCatalogPosition(XactLastCommitEnd); });
   };
   if (!pg::Attempt(note, error)) {
     engine.storage.shared().redo.broken.store(1);

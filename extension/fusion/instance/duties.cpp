@@ -9,6 +9,7 @@
 #include "extension/fusion/engine/leaks.h"
 #include "extension/fusion/engine/open_storage.h"
 #include "extension/fusion/engine/settings.h"
+#include "extension/fusion/engine/vote.h"
 #include "extension/fusion/instance/catalog_changes.h"
 
 extern "C" {
@@ -36,7 +37,7 @@ bool HasReplayedAdmission() {
 
 // A primary that lacks the last catalog change would name segments that are gone.
 Status ClaimRegistry() {
-  Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
+  Result<StorageIdentity> identity = ReadIdentity(StorageFileSystem(), Directory());
   if (!identity.ok()) {
     return identity.status();
   }
@@ -52,12 +53,15 @@ Status ClaimRegistry() {
         .WithHint(
             "Set pgquorum.fusion_accept_older_catalogs to on, and run system.fusion_check().");
   }
+  if (Status repaired = RepairRegistryHere(); !repaired.ok()) {
+    return repaired;
+  }
   const uint64_t generation = shmem::Attach()->gate.epoch_generation.load();
   if (generation == identity.value().generation) {
     return Status::Ok();
   }
   identity.value().generation = generation;
-  return WriteIdentity(PosixFileSystem(), Directory(), identity.value());
+  return WriteIdentity(StorageFileSystem(), Directory(), identity.value());
 }
 
 }  // namespace
@@ -134,8 +138,13 @@ Status InstanceDuties::RenewVote() {
     return Status::Ok();
   }
   next_vote_us_ = now + kVoteEveryMs * 1000;
-  // Without its mount, missing files would read as empty tables.
-  const Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
+  const Result<StorageIdentity> identity = ReadIdentity(StorageFileSystem(), Directory());
+  if (identity.ok() || storage_seen_us_ == 0) {
+    storage_seen_us_ = now;
+  }
+  if (!identity.ok() && now - storage_seen_us_ < uint64_t{kOutageTimeoutMs} * 1000) {
+    return identity.status();
+  }
   if (!identity.ok() || identity.value().storage_id != engine_.storage.shared().storage_id.load()) {
     Status lost = Status::Error(kErrStorageClosed, "the fusion storage is lost")
                       .WithDetail(identity.ok() ? "Another one is in its place."
@@ -150,8 +159,10 @@ Status InstanceDuties::RenewVote() {
   gethostname(host, kHostNameMax);
   const auto renewal =
       static_cast<uint64_t>((GetCurrentTimestamp() - shmem::Attach()->boot.started_us) / 1'000'000);
-  return WriteVote(PosixFileSystem(), Directory(), self.instance,
-                   {self.boot, renewal, true, GetCurrentTimestamp(), "", host});
+  const Result<std::optional<Vote>> last =
+      ReadVote(StorageFileSystem(), Directory(), self.instance);
+  return ReplaceVote(self.instance, {self.boot, renewal, true, GetCurrentTimestamp(), "", host},
+                     last.ok() && last.value().value_or(Vote()).damaged);
 }
 
 Result<bool> InstanceDuties::Step() {

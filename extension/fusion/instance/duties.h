@@ -27,6 +27,7 @@ class InstanceDuties {
   Roster cleaned_;  // retired redo was removed for this one
   uint64_t takeover_lsn_ = 0;
   uint64_t next_vote_us_ = 0;
+  uint64_t storage_seen_us_ = 0;
 };
 
 }  // namespace pgquorum::fusion::server

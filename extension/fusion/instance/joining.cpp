@@ -87,7 +87,9 @@ Status CheckStorage(const Roster& roster) {
   const Result<StorageIdentity> identity = ReadIdentity(PosixFileSystem(), Directory());
   if (!identity.ok()) {
     return identity.status().sqlstate() == kErrFileMissing
-               ? NotTheClusters("The directory holds no storage.")
+               ? NotTheClusters("The directory holds no storage: " + identity.status().message() +
+                                ".")
+                     .WithHint(MissingRegistryHint())
                : identity.status();
   }
   const shared::Root& root = *shmem::Attach();
@@ -99,7 +101,8 @@ Status CheckStorage(const Roster& roster) {
   if (root.node.Read(view) && identity.value().generation > view.epoch_generation) {
     return NotTheClusters("It has gone to the nodes of a forced quorum that left this one out.");
   }
-  const Result<StorageHistory> history = ReadStorageHistory(Files());
+  const Status checked = CheckInstanceFiles(Files().fs, Directory());
+  const Result<StorageHistory> history = checked.ok() ? ReadStorageHistory(Files()) : checked;
   if (history.ok() && history.value().incarnation < roster.opened) {
     return NotTheClusters("It is an older copy of the cluster's storage.");
   }
@@ -140,7 +143,7 @@ Status Listen(Links& links, uint32_t node) {
 // False if the life has left in good order.
 Result<bool> HasOpenVote(const RosterEntry& entry) {
   const Result<std::optional<Vote>> found =
-      ReadVote(PosixFileSystem(), Directory(), entry.instance);
+      ReadVote(StorageFileSystem(), Directory(), entry.instance);
   if (!found.ok()) {
     return found.status();
   }
@@ -293,7 +296,10 @@ Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self)
       continue;
     }
     if (entry.kernel == self.kernel) {
-      return NotTheClusters("It is a copy: another instance on this host uses other files.");
+      return NotTheClusters("It is a copy: another instance on this host uses other files.")
+          .WithHint(
+              "Check pgquorum.fusion_storage. If the file \"lock\" was removed from the storage, "
+              "restart this host.");
     }
     if (!Member().roster.has_fence_command.load() || !guc::fusion_direct_io) {
       return Status::Error("55000", "another fusion instance runs on another host")
@@ -304,7 +310,7 @@ Result<bool> Joining::SeesMembers(const Roster& roster, const RosterEntry& self)
       continue;  // it will be evicted and fenced
     }
     const Result<std::optional<Vote>> vote =
-        ReadVote(PosixFileSystem(), Directory(), entry.instance);
+        ReadVote(StorageFileSystem(), Directory(), entry.instance);
     if (!vote.ok()) {
       return vote.status();
     }

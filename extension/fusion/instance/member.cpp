@@ -115,7 +115,7 @@ ServiceMemory ServiceMemoryHere() {
 }
 
 StorageFiles Files() {
-  return {PosixFileSystem(), Directory()};
+  return {StorageFileSystem(), Directory()};
 }
 
 Waits& ServerWaits() {

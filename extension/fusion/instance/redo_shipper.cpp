@@ -58,7 +58,7 @@ void WarnOfNewChain(const std::string& why) {
 }
 
 Result<RedoHold> HoldRedo() {
-  Result<RedoHold> hold = ReadRedoHold(PosixFileSystem(), Directory());
+  Result<RedoHold> hold = ReadRedoHold(StorageFileSystem(), Directory());
   const Result<bool> survived = !hold.ok() ? hold.status()
                                 : hold.value().chain == 0
                                     ? Result<bool>(true)
@@ -71,7 +71,10 @@ Result<RedoHold> HoldRedo() {
   } else if (survived.status().sqlstate() != kErrFileMissing) {
     return survived.status();
   }
-  const Status written = WriteRedoHold(PosixFileSystem(), Directory(), {});
+  const Status written = WriteRedoHold(StorageFileSystem(), Directory(), {});
+  if (written.ok() && hold.status().sqlstate() == kErrDamaged) {
+    ReportRepairs({std::string(kRedoHoldName)});
+  }
   return written.ok() ? Result<RedoHold>(RedoHold()) : written;
 }
 
@@ -116,7 +119,7 @@ Status LogCut(const Roster& roster, const ClusterCut& cut) {
   })
                            : end.status();
   if (status.ok()) {
-    status = WriteRedoHold(PosixFileSystem(), Directory(),
+    status = WriteRedoHold(StorageFileSystem(), Directory(),
                            {cut.chain, GetWALInsertionTimeLine(), end.value(), cut.last, cut.ends});
     Member().roster.chain = cut.chain;
     RaiseTo(Member().roster.cut_record_end, end.value());
@@ -194,7 +197,7 @@ Result<bool> Ship(Storage& storage, bool wanted) {
 }
 
 Status ReleaseRedo() {
-  const Status removed = PosixFileSystem().Remove(JoinPath(Directory(), kRedoHoldName));
+  const Status removed = StorageFileSystem().Remove(JoinPath(Directory(), kRedoHoldName));
   const Result<Roster> roster = removed.ok() ? AppliedRoster() : removed;
   if (!roster.ok()) {
     return removed.sqlstate() == kErrFileMissing ? Status::Ok() : roster.status();

@@ -13,6 +13,7 @@
 #include "extension/fusion/engine/settings.h"
 #include "extension/fusion/instance/call_host.h"
 #include "extension/fusion/instance/joining.h"
+#include "extension/fusion/instance/life_reports.h"
 #include "extension/fusion/instance/primary_calls.h"
 #include "extension/fusion/instance/proxy_host.h"
 #include "extension/fusion/instance/remote_waits.h"
@@ -335,12 +336,9 @@ class ServiceLoop {
 
   // A recovery is never given up: the dead redo is the only copy of its commits.
   void WatchRecovery() {
-    if (const Status problem = service_.recovery_problem();
-        !problem.ok() && problem.message() != problem_) {
-      problem_ = problem.message();
-      ereport(WARNING,
-              (errmsg("could not recover a fusion instance: %s", problem.ToString().c_str())));
-    }
+    ReportRepairs(service_.TakeRepairs());
+    const Status problem = service_.recovery_problem();
+    ReportRecoveryProblem(problem, problem.message() != std::exchange(problem_, problem.message()));
     const uint64_t now = ServerWaits().NowUs();
     if (recovered_at_us_ == 0 || std::ranges::all_of(roster_.entries, &RosterEntry::live)) {
       recovered_at_us_ = now;
@@ -444,8 +442,7 @@ Status Live() {
   Member().self = self;
   const auto engine = std::make_unique<Engine>();
   const Result<Roster> roster = AppliedRoster();
-  Status begun = roster.ok() ? BeginLife(engine->storage, Files(), roster.value().storage_id, self)
-                             : roster.status();
+  Status begun = roster.ok() ? BeginOwnLife(engine->storage, roster.value()) : roster.status();
   begun = begun.ok() ? MailboxOf(self).Offer() : begun;
   if (!begun.ok()) {
     return begun;

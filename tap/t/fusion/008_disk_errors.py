@@ -68,11 +68,17 @@ def errors_of_the_disk(test):
     server = test.cluster(FusionServer, settings={"autovacuum": "off", "pgquorum.fusion_checkpoint_timeout": "1s"})
     server.sql("CREATE TABLE t (a int PRIMARY KEY, b text) USING fusion")
     server.sql("INSERT INTO t VALUES (1, '')")
-    number = 1
-    for error in ("EIO", "ENOSPC"):
-        # Nobody can say what became of that commit: the server starts anew.
-        number = whole(server, commit_until_it_fails(server, number, error))
-        number = whole(server, checkpoint_fails(server, number, error))
+    # Nobody can say what became of that commit: the server starts anew.
+    number = whole(server, commit_until_it_fails(server, 1, "EIO"))
+    whole(server, checkpoint_fails(server, number, "EIO"))
+
+
+def a_disk_that_stays_full(test):
+    server = test.cluster(FusionServer, settings={"autovacuum": "off", "pgquorum.fusion_checkpoint_timeout": "1s"})
+    server.sql("CREATE TABLE t (a int PRIMARY KEY, b text) USING fusion")
+    server.sql("INSERT INTO t VALUES (1, '')")
+    number = whole(server, commit_until_it_fails(server, 1, "ENOSPC"))
+    whole(server, checkpoint_fails(server, number, "ENOSPC"))
 
 
 PAGE = 8192
@@ -176,7 +182,6 @@ def torn_pages(test):
     lost.mend()
     server.sql("UPDATE other SET b = a")
     server.kill_all(lambda: lost.tear(draw))
-    name = f"page {lost.block} of segment {other} does not verify"
     assert name in opened(server, "failed")[1]
     refused(server, rows.format("t"), name)
     lost.mend()
@@ -185,4 +190,4 @@ def torn_pages(test):
     assert server.sql("SELECT * FROM system.fusion_check()") == []
 
 
-main(errors_of_the_disk, torn_pages)
+main(errors_of_the_disk, a_disk_that_stays_full, torn_pages)
