@@ -36,6 +36,7 @@ Result<fusion::ClusterCut> MoveStagedPages(const RecoveryPlace& place) {
     status = name == fusion::kStagedCutName ? status
                                             : MoveFile(staged / name, place.fusion_storage / name);
   }
+  status = status.ok() ? identity::SyncDirectory(place.fusion_storage) : status;
   RemoveQuietly(staged, true);
   return status.ok() ? Result<fusion::ClusterCut>(std::get<fusion::ClusterCut>(base.value()))
                      : status;

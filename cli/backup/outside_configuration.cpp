@@ -1,5 +1,6 @@
 #include "cli/backup/outside_configuration.h"
 
+#include "base/storage/files.h"
 #include "cli/common/console.h"
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
@@ -17,9 +18,8 @@ fs::path StoredPath(const fs::path& data, const fs::path& origin, const fs::path
 }
 
 Status WriteWithParents(const fs::path& file, const std::string& text) {
-  std::error_code error;
-  fs::create_directories(file.parent_path(), error);  // the write reports a failure
-  return WriteFile(file, text);
+  const Status made = MakePath(file.parent_path());
+  return made.ok() ? WriteFile(file, text) : made;
 }
 
 std::string IndexOf(const fs::path& data, const SourceFiles& files) {
@@ -141,21 +141,21 @@ Status LocalizeConfiguration(const fs::path& data) {
   const CarriedFiles carried = CarryConfiguration(files.value(), [&](const fs::path& path) {
     return index.value().empty() && !Exists(stage / path.relative_path()) && Exists(path);
   });
-  std::error_code error;
-  for (const fs::path& name : carried.directories) {
-    fs::create_directories(data / name, error);
-  }
   Status status = RemoveFileLocations(data / "postgresql.auto.conf");
+  for (const fs::path& name : carried.directories) {
+    status = status.ok() ? MakePath(data / name) : status;
+  }
   for (const auto& [name, text] : carried.files) {
     status = status.ok() ? WriteWithParents(data / name, IncludeOwnNodeFile(text)) : status;
   }
   // A later backup by another tool would take the folder for its own.
+  std::error_code error;
   fs::remove(stage / kConfigurationIndex, error);
   if (!fs::remove(stage, error) && Exists(stage)) {
     RemoveQuietly(data / kRestoredConfiguration, true);
     fs::rename(stage, data / kRestoredConfiguration, error);
   }
-  return status;
+  return status.ok() ? identity::SyncDirectory(data) : status;
 }
 
 }  // namespace pgquorum::cli

@@ -24,6 +24,13 @@ fs::path Absolute(const std::string& path);
 bool IsEmptyDirectory(const fs::path& path);
 bool Exists(const fs::path& path);
 
+// Creates the directory and its missing parents. Durable.
+Status MakePath(const fs::path& path);
+
+// Copies a file, or a directory with its content, following links and keeping the modes of the
+// files. Durable.
+Status CopyTree(const fs::path& from, const fs::path& to);
+
 // Creates the directory (mode 0700) and its missing parents (0755), the directory itself owned by
 // the account when we are root. An existing one must be a directory of that account.
 Status EnsurePrivateDirectory(const fs::path& path, uid_t uid, gid_t gid);

@@ -29,13 +29,9 @@ Status CarryFile(const fs::path& from, const fs::path& to) {
   if (!Exists(from)) {
     return Status::Ok();
   }
-  std::error_code error;
-  if (fs::create_directories(to.parent_path(), error)) {
-    fs::permissions(to.parent_path(), fs::perms::owner_all, error);
-  }
-  fs::copy(from, to, fs::copy_options::recursive | fs::copy_options::overwrite_existing, error);
-  return error ? SystemError("could not copy " + from.string() + ": " + error.message())
-               : Status::Ok();
+  Status status = MakePath(to.parent_path().parent_path());
+  status = status.ok() ? identity::MakeDirectory(to.parent_path()) : status;
+  return status.ok() ? CopyTree(from, to) : status;
 }
 
 Status CarryLocalFiles(const OldNode& old, const SetupPlan& plan) {
