@@ -14,8 +14,13 @@ namespace {
 
 class Recovery {
  public:
-  Recovery(FileSystem& fs, const std::string& directory, uint64_t cluster_id, NodeId node)
-      : fs_(fs), directory_(directory), cluster_id_(cluster_id), node_(node) {}
+  Recovery(FileSystem& fs, const std::string& directory, uint64_t cluster_id, NodeId node,
+           uint64_t segment_bytes)
+      : fs_(fs),
+        directory_(directory),
+        cluster_id_(cluster_id),
+        node_(node),
+        segment_bytes_(segment_bytes) {}
 
   Result<LogImage> Run();
 
@@ -30,6 +35,7 @@ class Recovery {
   Status FindChain();
   Status FollowChain(uint64_t newest);
   Status Load(uint64_t sequence, std::string& content);
+  Status CheckEndIsThere(uint64_t sequence, std::string_view content, uint64_t end) const;
   Status Replay(const Link& link, bool oldest);
   bool ReplayHeader(const SegmentHeader& header, bool oldest);
   bool Apply(const Record& record, uint64_t offset);
@@ -45,6 +51,7 @@ class Recovery {
   const std::string& directory_;
   uint64_t cluster_id_;
   NodeId node_;
+  uint64_t segment_bytes_;
   LogImage image_;
   std::vector<uint64_t> sequences_;  // ascending
   std::vector<Link> chain_;          // ascending
@@ -76,6 +83,19 @@ Status Recovery::Load(uint64_t sequence, std::string& content) {
     content = std::move(read).value();
   }
   return read.status();
+}
+
+// A segment has its full size before its first byte is written. If the newest one is shorter, and
+// no zeroes show that the log ended before the cut, nothing tells which terms and votes are lost.
+Status Recovery::CheckEndIsThere(uint64_t sequence, std::string_view content, uint64_t end) const {
+  const std::string_view next = content.substr(end, kRecordHeaderBytes);
+  if (content.size() >= segment_bytes_ || next == std::string(kRecordHeaderBytes, '\0')) {
+    return Status::Ok();
+  }
+  return Status::Error(kErrDamaged, "Raft log segment \"" +
+                                        JoinPath(directory_, SegmentName(sequence)) +
+                                        "\" is cut short")
+      .WithHint("Remove this node from the cluster and let it join again under a new id.");
 }
 
 // Nothing when the file has no valid header.
@@ -114,6 +134,9 @@ Status Recovery::FindChain() {
     }
     std::string content;
     Status loaded = Load(*it, content);
+    if (loaded.ok() && it == sequences_.rbegin()) {
+      loaded = CheckEndIsThere(*it, content, 0);
+    }
     if (!loaded.ok()) {
       return loaded;
     }
@@ -251,7 +274,11 @@ Status Recovery::Replay(const Link& link, bool oldest) {
   image_.begun = bytes.substr(block, segment.end - block);
   if (link.limit == 0) {
     JudgeTail(bytes, segment.end, seed);
-  } else if (segment.end != link.limit) {
+    image_.needs_segment = image_.needs_segment || content.size() < segment_bytes_;
+    return link.sequence == sequences_.back() ? CheckEndIsThere(link.sequence, bytes, segment.end)
+                                              : Status::Ok();
+  }
+  if (segment.end != link.limit) {
     Damaged(link.sequence, segment.end);
     Collect(bytes, segment.end, seed);
   }
@@ -375,7 +402,7 @@ Result<LogImage> Recovery::Run() {
   }
   if (chain_.empty() && !evidence_.empty() && !any_header_) {
     return Status::Error(kErrDamaged, "no segment of the Raft log is readable")
-        .WithDetail(image_.damage)
+        .WithDetail("In \"" + directory_ + "\", " + image_.damage + ".")
         .WithHint("Remove this node from the cluster and let it join again under a new id.");
   }
   if (!image_.damage.empty()) {
@@ -400,8 +427,8 @@ Result<LogImage> Recovery::Run() {
 }  // namespace
 
 Result<LogImage> RecoverLog(FileSystem& fs, const std::string& directory, uint64_t cluster_id,
-                            NodeId node) {
-  return Recovery(fs, directory, cluster_id, node).Run();
+                            NodeId node, uint64_t segment_bytes) {
+  return Recovery(fs, directory, cluster_id, node, segment_bytes).Run();
 }
 
 }  // namespace pgquorum::raft

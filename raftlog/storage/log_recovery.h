@@ -36,10 +36,11 @@ struct LogImage {
   std::vector<uint64_t> unused;  // segment files that the log does not consist of
 };
 
-// kErrDamaged only when no segment at all is readable though the log was in use; kErrForeign,
-// kErrFormat, I/O errors. Damage that leaves something to go on from is in the image.
+// kErrDamaged only when no segment at all is readable though the log was in use, or when the
+// newest is shorter than `segment_bytes` and has lost the log's end; kErrForeign, kErrFormat, I/O
+// errors. Damage that leaves something to go on from is in the image.
 Result<LogImage> RecoverLog(FileSystem& fs, const std::string& directory, uint64_t cluster_id,
-                            NodeId node);
+                            NodeId node, uint64_t segment_bytes);
 
 }  // namespace pgquorum::raft
 

@@ -27,7 +27,8 @@ Status Unreadable(Index index) {
 Status LogStore::Recover() {
   FileSystem& fs = directory_.fs();
   const DirectoryIdentity& identity = directory_.identity();
-  Result<LogImage> image = RecoverLog(fs, directory_.path(), identity.cluster_id, identity.node);
+  Result<LogImage> image =
+      RecoverLog(fs, directory_.path(), identity.cluster_id, identity.node, options_.segment_bytes);
   if (!image.ok()) {
     return image.status();
   }

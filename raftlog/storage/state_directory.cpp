@@ -17,6 +17,8 @@ namespace {
 constexpr const char* kLockName = "lock";
 constexpr const char* kIdentityName = "identity";
 constexpr uint64_t kMaxIdentityBytes = 4096;
+constexpr const char* kJoinAgainHint =
+    "Remove this node from the cluster and let it join again under a new id.";
 
 struct Stored {
   uint32_t version = 0;
@@ -37,7 +39,8 @@ Result<Stored> Decode(std::string_view bytes, const std::string& path) {
   std::size_t checked = bytes.size() - in.remaining();
   uint32_t crc = in.U32();
   if (!in.Finished() || magic != kIdentityMagic || crc != Crc32c(bytes.substr(0, checked))) {
-    return Status::Error(kErrDamaged, "identity file in \"" + path + "\" does not verify");
+    return Status::Error(kErrDamaged, "identity file in \"" + path + "\" does not verify")
+        .WithHint(kJoinAgainHint);
   }
   if (stored.version != kIdentityFormatVersion) {
     return Status::Error(kErrFormat, "identity file in \"" + path + "\" has unknown version " +
@@ -103,7 +106,8 @@ Status StateDirectory::Check(bool adopt_moved) {
                              [](const auto& name) { return ParseSegmentName(name).has_value(); });
   if (!bytes.ok()) {
     if (has_log) {
-      return Status::Error(kErrDamaged, "\"" + path_ + "\" holds a Raft log but no identity file");
+      return Status::Error(kErrDamaged, "\"" + path_ + "\" holds a Raft log but no identity file")
+          .WithHint(kJoinAgainHint);
     }
     return WriteIdentity();
   }
@@ -119,7 +123,7 @@ Status StateDirectory::Check(bool adopt_moved) {
   log_created_ = found.log_created;
   if (log_created_ && !has_log) {
     return Status::Error(kErrDamaged, "the Raft log in \"" + path_ + "\" has disappeared")
-        .WithHint("Remove this node from the cluster and let it join again under a new id.");
+        .WithHint(kJoinAgainHint);
   }
   if (found.directory_number != directory_number_) {
     if (!adopt_moved) {

@@ -272,6 +272,29 @@ TEST_F(LogStoreTest, ALostMiddleSegmentIsDamage) {
   EXPECT_EQ(store_->log->recovered().last, Index());  // what precedes cannot be attached
 }
 
+TEST_F(LogStoreTest, ACutIsNeverTakenForTheEndOfTheLog) {
+  for (const uint64_t size : {0U, 100U, 512U, 4096U, 5000U}) {
+    Wipe();
+    Open();
+    Fill(1, 30, 2);
+    store_.reset();
+    ASSERT_OK(fs().Open(Segment(1), OpenMode::kReadWrite).value()->Truncate(size));
+    EXPECT_EQ(OpenStore(fs()).status().sqlstate(), kErrDamaged) << size;
+  }
+}
+
+TEST_F(LogStoreTest, ACutBehindTheEndOfTheLogLosesNothing) {
+  Open();
+  Fill(1, 30, 2);
+  store_.reset();
+  ASSERT_OK(fs().Open(Segment(1), OpenMode::kReadWrite).value()->Truncate(30000));
+  Open();
+  Fill(31, 200, 2);
+  Reopen();
+  EXPECT_EQ(store_->log->damage(), "");
+  EXPECT_EQ(store_->log->recovered().last, Index(200));
+}
+
 TEST_F(LogStoreTest, ALostSegmentHeaderIsDamage) {
   for (uint64_t lost = 1; lost <= 4; ++lost) {
     Wipe();
