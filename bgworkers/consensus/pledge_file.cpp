@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/crc32c.h"
 #include "base/storage/files.h"
+#include "base/storage/replace_file.h"
 #include "sqlstates.h"
 
 namespace pgquorum::consensus {
@@ -15,6 +16,8 @@ namespace {
 constexpr std::string_view kPledgeMagic = "PGQPLDGE";
 constexpr uint32_t kPledgeVersion = 1;
 constexpr std::size_t kPledgeOverhead = 8 + 4 + 4 + 4;
+// An empty file beside the pledge, which tells a lost pledge from none.
+constexpr char kGivenSuffix[] = ".given";
 
 uint32_t SeedOf(uint64_t cluster_id) {
   ByteWriter writer;
@@ -29,6 +32,9 @@ PledgeFile::PledgeFile(std::string path, uint64_t cluster_id)
 Result<std::optional<std::string>> PledgeFile::Read() const {
   Result<std::optional<std::string>> file =
       identity::ReadFileIfThere(path_, kMaxContent + kPledgeOverhead);
+  if (file.ok() && !file.value() && identity::FileExists(path_ + kGivenSuffix)) {
+    return Status::Error(sqlstate::kDataCorrupted, "pledge file \"" + path_ + "\" is missing");
+  }
   if (!file.ok() || !file.value()) {
     return file;
   }
@@ -59,7 +65,12 @@ Status PledgeFile::Write(std::string_view content) const {
   writer.U32(kPledgeVersion);
   writer.Bytes(content);
   writer.U32(Crc32c(writer.data(), seed_));
-  return identity::WriteFileDurably(path_, writer.data());
+  Status written = identity::WriteFileDurably(path_, writer.data());
+  if (written.ok() && !identity::FileExists(path_ + kGivenSuffix)) {
+    // The pledge holds without it, so a failover neither waits for a sync nor fails here.
+    (void)ReplaceFile(path_ + kGivenSuffix, "", {.durable = false});
+  }
+  return written;
 }
 
 }  // namespace pgquorum::consensus

@@ -23,7 +23,7 @@ class PledgeFile {
   // `path` is `<state directory>/pledge`.
   PledgeFile(std::string path, uint64_t cluster_id);
 
-  // nullopt: no pledge was ever given. XX001: the file is there but damaged or foreign; the node
+  // nullopt: no pledge was ever given. XX001: the file is damaged, foreign or lost; the node
   // must then stay closed, for it no longer knows what it promised.
   Result<std::optional<std::string>> Read() const;
   Status Write(std::string_view content) const;

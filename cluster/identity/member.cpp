@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "base/storage/files.h"
+#include "cluster/identity/copy_check.h"
 #include "cluster/identity/force_order.h"
+#include "cluster/identity/mark.h"
 #include "cluster/identity/move_order.h"
 #include "cluster/identity/start_guard.h"
 
@@ -33,6 +35,25 @@ Membership Closed(std::string reason) {
 
 std::string TextOf(const Status& status) {
   return status.detail().empty() ? status.message() : status.message() + ": " + status.detail();
+}
+
+Membership ClosedByDamage(const std::string& problem) {
+  return Closed(problem + " (see docs/runbooks/damaged-file.md)");
+}
+
+// As a standalone server, a member that has lost its marker would write beside the cluster's
+// primary. Whoever takes a directory out of its cluster removes the start guard too, and a restore
+// only sets the marker aside.
+bool HasLostMarker(const std::string& data_directory, std::string_view state_setting) {
+  const Result<std::string> recorded = identity::ReadFile(
+      identity::StateDirectory(state_setting, data_directory) + "/" + kDataDirectoryFile);
+  const Result<std::string> configuration =
+      identity::ReadFile(data_directory + "/" + identity::kNodeConfigFile);
+  std::error_code error;
+  return recorded.ok() && fs::equivalent(recorded.value(), data_directory, error) &&
+         configuration.ok() && configuration.value().find(kStartGuardLine) != std::string::npos &&
+         FileExists(data_directory + "/" + identity::kStartsFile) &&
+         !FileExists(data_directory + "/" + identity::kMarkerFile + ".restored");
 }
 
 // Copies `name` when it exists at `from` and differs at `to`.
@@ -109,7 +130,7 @@ Membership CheckMarker(const identity::Marker& marker, std::string_view state_se
   Result<identity::NodeIdentity> identity =
       identity::Load<identity::NodeIdentity>(state + "/" + identity::kIdentityFile);
   if (!identity.ok()) {
-    return Closed(TextOf(identity.status()));
+    return ClosedByDamage(TextOf(identity.status()));
   }
   const identity::NodeIdentity& id = identity.value();
   if (id.cluster_id != marker.cluster_id) {
@@ -141,11 +162,13 @@ Membership FindMembership(const std::string& data_directory, std::string_view st
                           uint64_t system_identifier) {
   std::string marker_file = data_directory + "/" + identity::kMarkerFile;
   if (!FileExists(marker_file)) {
-    return {};
+    return HasLostMarker(data_directory, state_setting)
+               ? ClosedByDamage("file \"" + marker_file + "\" is missing")
+               : Membership();
   }
   Result<identity::Marker> marker = identity::Load<identity::Marker>(marker_file);
   if (!marker.ok()) {
-    return Closed(TextOf(marker.status()));
+    return ClosedByDamage(TextOf(marker.status()));
   }
   Membership membership = CheckMarker(marker.value(), state_setting, system_identifier);
   return membership.kind == Membership::Kind::kMember

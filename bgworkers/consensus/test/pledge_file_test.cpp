@@ -42,6 +42,13 @@ TEST_F(PledgeFiles, PledgeOfAnotherClusterIsRefused) {
   EXPECT_EQ(PledgeFile(Path("pledge"), 43).Read().status().sqlstate(), "XX001");
 }
 
+TEST_F(PledgeFiles, ALostPledgeIsNotTakenForNone) {
+  const PledgeFile file(Path("pledge"), 42);
+  ASSERT_TRUE(file.Write("epoch 5").ok());
+  ASSERT_EQ(std::remove(Path("pledge").c_str()), 0);
+  EXPECT_EQ(file.Read().status().sqlstate(), "XX001");
+}
+
 TEST_F(PledgeFiles, EveryDamageOfAPledgeIsFound) {
   const PledgeFile file(Path("pledge"), 42);
   ASSERT_TRUE(file.Write("epoch 5").ok());
