@@ -20,6 +20,14 @@ Status InDirectory(const Status& error, const std::string& directory) {
       .WithHint(error.hint());
 }
 
+// Which of the three files is wrong cannot always be told: they only fail to fit each other.
+Status WithRemedy(Status error) {
+  return error.hint().empty()
+             ? std::move(error).WithHint(
+                   "If ca.crt, node.crt or node.key is damaged, see docs/runbooks/damaged-file.md.")
+             : error;
+}
+
 struct NamedPem {
   const char* name;
   const std::string& content;
@@ -52,12 +60,12 @@ Result<TlsIdentity> LoadIdentity(const std::string& directory, const std::string
   }
   Result<CertificateInfo> info = Inspect(certificate.value());
   if (!info.ok()) {
-    return InDirectory(info.status(), directory);
+    return InDirectory(WithRemedy(info.status()), directory);
   }
   TlsIdentity identity{ca.value(), certificate.value(), key.value(), info.value()};
   Status good = VerifyIdentity(identity, node_name);
   if (!good.ok()) {
-    return InDirectory(good, directory);
+    return InDirectory(WithRemedy(good), directory);
   }
   return identity;
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/storage/errors.h"
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/node.h"
 #include "bgworkers/consensus/partner_service.h"
 #include "cluster/failover/fence_records.h"
@@ -45,14 +47,23 @@ Node::~Node() {
 Result<std::unique_ptr<Node>> Node::Start(Options options) {
   std::unique_ptr<Node> node(new Node(std::move(options)));
   Status opened = node->server_.Open();
+  if (opened.sqlstate() == kErrDiskFull) {
+    return opened;  // the next worker tries again
+  }
   if (!opened.ok()) {
     // A node that does not know what it promised stays closed, but shows why.
-    ereport(LOG, (errmsg("pgquorum: this node stays closed: %s", opened.message().c_str())));
+    ereport(LOG, (errmsg("pgquorum: this node stays closed: %s", opened.message().c_str()),
+                  errhint("If a file is damaged or missing, call system.reinitialize_node() for "
+                          "this node on another one.")));
   }
   // The host first: the transport delivers into it from its first moment on. Until there is a
   // transport, what the host sends is dropped, as if the network were slow.
   Status started = node->forced_quorum_.StartRaft();
   if (started.ok()) {
+    if (const std::string damage = node->node_.raft_host().status()->damage; !damage.empty()) {
+      NoteFileRepair(node->node_.options().state_directory + "/" + identity::kRaftDirectory,
+                     damage);
+    }
     started = node->StartTransport();
   }
   if (!started.ok()) {

@@ -21,7 +21,9 @@ constexpr std::size_t kPlainChunkBytes = 1 << 20;
 constexpr int kSealedCompression = 3;
 
 Status DamagedFile(std::string detail) {
-  return Status::Error("XX001", "the backup file cannot be read").WithDetail(std::move(detail));
+  return Status::Error("XX001", "the backup file cannot be read")
+      .WithDetail(std::move(detail))
+      .WithHint("If it is damaged, restore another backup file, or take a new backup.");
 }
 
 Result<std::string> KeyOfFile(const std::string& passphrase, const std::string& header) {

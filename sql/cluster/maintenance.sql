@@ -56,3 +56,17 @@ COMMENT ON COLUMN system.reinitializations.state IS 'pending, running, succeeded
 COMMENT ON COLUMN system.reinitializations.detail IS 'why it failed or was missed';
 REVOKE ALL ON system.reinitializations FROM PUBLIC;
 GRANT SELECT ON system.reinitializations TO pgquorum_monitor;
+
+CREATE FUNCTION pgquorum_internal.file_repairs(OUT path text, OUT repairs bigint, OUT last_repair_at timestamptz,
+    OUT problem text)
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_view';
+COMMENT ON FUNCTION pgquorum_internal.file_repairs() IS 'the rows of system.file_repairs';
+REVOKE ALL ON FUNCTION pgquorum_internal.file_repairs() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgquorum_internal.file_repairs() TO pgquorum_monitor;
+
+CREATE VIEW system.file_repairs AS SELECT * FROM pgquorum_internal.file_repairs();
+COMMENT ON VIEW system.file_repairs IS
+  'damaged files of this node''s state directory that were rebuilt since its consensus worker started';
+COMMENT ON COLUMN system.file_repairs.problem IS 'what was wrong the last time';
+REVOKE ALL ON system.file_repairs FROM PUBLIC;
+GRANT SELECT ON system.file_repairs TO pgquorum_monitor;

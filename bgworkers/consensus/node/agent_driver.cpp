@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/node/agent_driver.h"
 #include "cluster/failover/feature_level.h"
 #include "cluster/failover/key_records.h"
@@ -56,8 +57,9 @@ bool AgentDriver::StepAgent(TimeNs now) {
   const bool reverted = reverts > reverts_handled_;
   if (reverted && (facts.restored || facts.witness)) {
     reverts_handled_ = reverts;
-    ereport(LOG, (errmsg("pgquorum: this node lacked Raft entries that it had confirmed, and gets "
-                         "them again from the leader")));
+    NoteFileRepair(
+        node_.options().state_directory + "/" + identity::kRaftDirectory,
+        "this node lacked Raft entries that it had confirmed, and gets them again from the leader");
   }
   agent_out_ = agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current(),
                             reverts > reverts_handled_});

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/node/peer_links.h"
 
 namespace pgquorum::consensus {
@@ -32,6 +33,11 @@ const char* ToText(transport::PeerEventKind kind) {
   return "not reachable";
 }
 
+bool IsStored(const std::string& path, const identity::Peers& peers) {
+  const Result<identity::Peers> stored = identity::Load<identity::Peers>(path);
+  return stored.ok() && stored.value() == peers;
+}
+
 }  // namespace
 
 failover::MemberInfo ReportedInfo(const NodeState& state, const failover::Member& member) {
@@ -52,11 +58,15 @@ failover::MemberInfo ReportedInfo(const NodeState& state, const failover::Member
 }
 
 void PeerLinks::Load() {
-  Result<identity::Peers> peers =
-      identity::Load<identity::Peers>(node_.options().state_directory + "/" + identity::kPeersFile);
+  const std::string path = node_.options().state_directory + "/" + identity::kPeersFile;
+  Result<identity::Peers> peers = identity::Load<identity::Peers>(path);
   if (peers.ok()) {
     peers_file_ = peers.value();
     node_.peer_transport().SetPeers(PeersToDial(peers_file_));
+  } else if (identity::FileExists(path)) {
+    NoteFileRepair(path, "it is damaged, and is written anew from the Raft log");
+  } else if (!node_.identity().join_addresses.empty()) {  // the first node starts without one
+    NoteFileRepair(path, "it is missing, and is written anew from the Raft log");
   }
 }
 
@@ -205,7 +215,7 @@ void PeerLinks::UpdatePeers() {
   if (!node_.cluster().created() || peers_index_ == node_.cluster().applied_index()) {
     return;
   }
-  peers_index_ = node_.cluster().applied_index();
+  const bool looks_again = std::exchange(peers_index_, node_.cluster().applied_index()) == 0;
   identity::Peers file;
   file.cluster_id = node_.cluster().cluster_id();
   for (const auto& [id, member] : node_.cluster().members()) {
@@ -221,16 +231,22 @@ void PeerLinks::UpdatePeers() {
                 node_.cluster().FindMember(peer->first) == nullptr;
     peer = gone ? views.erase(peer) : std::next(peer);
   }
-  if (file == peers_file_) {
+  const std::string path = node_.options().state_directory + "/" + identity::kPeersFile;
+  const bool changed = file != peers_file_;
+  if (changed) {
+    node_.peer_transport().SetPeers(PeersToDial(file));
+    peers_file_ = file;
+  } else if (!looks_again || IsStored(path, file)) {
     return;
   }
-  node_.peer_transport().SetPeers(PeersToDial(file));
-  Status saved = identity::Save(node_.options().state_directory + "/" + identity::kPeersFile, file);
+  const Status saved = identity::Save(path, file);
   if (!saved.ok()) {
+    peers_index_ = 0;  // the next turn tries again
+  }
+  if (!saved.ok() && changed) {
     ereport(LOG, (errmsg("pgquorum: could not save the addresses of the members: %s",
                          saved.message().c_str())));
   }
-  peers_file_ = file;
 }
 
 }  // namespace pgquorum::consensus

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/storage/replace_file.h"
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/tasks/alert_facts.h"
 #include "bgworkers/consensus/wall_clock.h"
 #include "base/storage/files.h"
@@ -65,7 +66,7 @@ void AlertTask::Load(const TaskHost& host) {
     local = content.value() ? alerts::DecodeAlerts(*content.value()) : alerts::Alerts();
   }
   if (!local) {
-    ereport(WARNING, (errmsg("pgquorum: ignoring the unreadable file \"%s\"", path_.c_str())));
+    NoteFileRepair(path_, "it is unreadable, so this node's own alerts are raised anew");
     unlink(path_.c_str());
   }
   auto seed = static_cast<uint64_t>(started_us_);

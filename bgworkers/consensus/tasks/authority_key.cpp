@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/peer_question.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 #include "bgworkers/consensus/task.h"
@@ -13,6 +14,8 @@
 #include "base/storage/files.h"
 #include "pgcommon/pg.h"
 #include "transport/pki.h"
+#include "transport/public_key.h"
+#include "transport/reissue.h"
 
 namespace pgquorum::consensus {
 namespace {
@@ -41,12 +44,39 @@ Status CheckAuthorityKey(const std::string& pki, const std::string& key, uint64_
              : info.status();
 }
 
+// Only the key of a generated authority is judged, and none while ca.crt holds a successor too.
+bool IsAuthorityKeyDamaged(const std::string& pki) {
+  constexpr char kText[] = "probe";
+  constexpr char kBegin[] = "-----BEGIN CERTIFICATE";
+  const Result<std::string> pem = identity::ReadFile(pki + "/" + transport::kCaCertificateFile);
+  const Result<std::string> key = identity::ReadFile(pki + "/" + transport::kCaKeyFile);
+  if (!pem.ok() || !key.ok() || pem.value().find(kBegin) != pem.value().rfind(kBegin)) {
+    return false;
+  }
+  const Result<transport::CertificateInfo> info = transport::Inspect(pem.value());
+  const Result<std::string> public_key = transport::PublicKeyOf(pem.value());
+  if (!info.ok() || !public_key.ok() ||
+      !transport::IsGeneratedAuthority(info.value().common_name)) {
+    return false;
+  }
+  const Result<std::string> signature = transport::SignText(key.value(), kText);
+  return !signature.ok() || !transport::IsSignedBy(public_key.value(), kText, signature.value());
+}
+
 class AuthorityKeyTask final : public Task {
  public:
   failover::TimeNs Step(const NodeState& state, TaskHost& host) override {
-    pki_ = host.state_directory() + "/" + identity::kPkiDirectory;
+    if (pki_.empty()) {
+      pki_ = host.state_directory() + "/" + identity::kPkiDirectory;
+      damaged_ = IsAuthorityKeyDamaged(pki_);
+      if (damaged_) {
+        NoteFileRepair(KeyFile(),
+                       "it is not the key of ca.crt, and is fetched from another member");
+      }
+    }
     StoreFetched(state);
-    const bool held = identity::FileExists(KeyFile());
+    damaged_ = damaged_ && IsAuthorityKeyDamaged(pki_);
+    const bool held = !damaged_ && identity::FileExists(KeyFile());
     host.Gossip(kAuthorityKeyTopic, held ? "1" : "");
     const failover::Member* self = state.cluster.FindMember(state.self);
     if (!state.current || self == nullptr || !self->data() || held == self->info.voting) {
@@ -118,6 +148,7 @@ class AuthorityKeyTask final : public Task {
   }
 
   std::string pki_;
+  bool damaged_ = false;
   std::size_t turn_ = 0;
   PeerQuestion fetch_;
   std::string last_error_;
