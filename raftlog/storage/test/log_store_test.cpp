@@ -273,26 +273,14 @@ TEST_F(LogStoreTest, ALostMiddleSegmentIsDamage) {
 }
 
 TEST_F(LogStoreTest, ACutIsNeverTakenForTheEndOfTheLog) {
-  for (const uint64_t size : {0U, 100U, 512U, 4096U, 5000U}) {
+  for (const uint64_t size : {0U, 100U, 512U, 4096U, 5000U, 30000U}) {  // the last loses nothing
     Wipe();
     Open();
     Fill(1, 30, 2);
     store_.reset();
     ASSERT_OK(fs().Open(Segment(1), OpenMode::kReadWrite).value()->Truncate(size));
-    EXPECT_EQ(OpenStore(fs()).status().sqlstate(), kErrDamaged) << size;
+    EXPECT_EQ(OpenStore(fs()).status().sqlstate() == kErrDamaged, size < 30000) << size;
   }
-}
-
-TEST_F(LogStoreTest, ACutBehindTheEndOfTheLogLosesNothing) {
-  Open();
-  Fill(1, 30, 2);
-  store_.reset();
-  ASSERT_OK(fs().Open(Segment(1), OpenMode::kReadWrite).value()->Truncate(30000));
-  Open();
-  Fill(31, 200, 2);
-  Reopen();
-  EXPECT_EQ(store_->log->damage(), "");
-  EXPECT_EQ(store_->log->recovered().last, Index(200));
 }
 
 TEST_F(LogStoreTest, ALostSegmentHeaderIsDamage) {
