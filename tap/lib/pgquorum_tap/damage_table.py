@@ -1,0 +1,218 @@
+"""Every kind of file that a node owns, and what must follow when it is damaged (docs/runbooks/damaged-file.md)."""
+import collections
+import fnmatch
+import os
+import shutil
+
+from . import damage
+from .by_hand import ByHand
+from .cluster import NOT_YET, pgquorum
+from .lone_member import record
+from .operating import await_promotable
+from .waiting import wait_for
+
+VICTIM = "node3"
+FLIP, CUT, MISSING = damage.flip_bit, damage.cut_tail, damage.remove
+CONTENT = (FLIP, CUT)
+ALL = (FLIP, CUT, MISSING)
+
+# `pattern` is relative to the directory that holds the data and the state directory. Each of `damages` is tried.
+# After those in `refused` the log names the file, and `remedy` brings the node back; after those in `either` that depends on
+# the place of the damage. After the others the node serves by itself, and those in `counted` show in system.file_repairs.
+# `provoke` runs while the node is up and `plant` is written while it is down, for a file that is not always there.
+Row = collections.namedtuple("Row", "pattern damages refused remedy either counted provoke plant named",
+                             defaults=(ALL, (), None, (), (), None, None, None))
+
+
+def _stop(cluster):
+    pgquorum("node", "stop", "--data", cluster.nodes[VICTIM].data, "--mode", "immediate", check=False)
+
+
+def _restarting(mend):
+    def remedy(cluster, path):
+        _stop(cluster)
+        mend(cluster, path)
+        cluster.start(VICTIM)
+    return remedy
+
+
+def _write(cluster, path, content):
+    path.write_bytes(content)
+    path.chmod(0o600)
+    shutil.chown(path, cluster.account)
+
+
+def replace_node(cluster, _path):
+    _stop(cluster)
+    cluster.remove(VICTIM)
+    cluster.join(VICTIM)
+
+
+def reinitialize(cluster, _path):
+    cluster.sql("SELECT system.reinitialize_node(%s)", (VICTIM,))
+
+
+@_restarting
+def remove_file(_cluster, path):
+    path.unlink()
+
+
+@_restarting
+def empty_file(cluster, path):
+    _write(cluster, path, b"")
+
+
+@_restarting
+def copy_from_member(cluster, path):
+    _write(cluster, path, (cluster.nodes["node1"].state / path.relative_to(cluster.nodes[VICTIM].state)).read_bytes())
+
+
+@_restarting
+def copy_from_conf(cluster, path):
+    _write(cluster, path, (cluster.nodes[VICTIM].state / "conf" / path.name).read_bytes())
+
+
+def switch_over_and_back(cluster):
+    for target in (VICTIM, "node1"):
+        await_promotable(cluster)
+        cluster.sql("SELECT system.failover(%s)", (target,), node=target)
+    cluster.await_healthy()
+
+
+def _fill_log(cluster):
+    for priority in range(50, 80):
+        cluster.sql("SELECT system.set_priority('node2', %s)", (priority,))
+
+
+def _restart(cluster):
+    cluster.stop(VICTIM)
+    cluster.start(VICTIM)
+    cluster.await_healthy()
+
+
+def _order(kind):
+    return record(kind, {"reason": "a file that exists for a moment"}).encode()
+
+
+STATE = "data.pgquorum/"
+ROWS = [
+    Row("data/pgquorum.member", refused=ALL, remedy=copy_from_conf),
+    Row("data/pgquorum.conf", either=ALL, remedy=remove_file),
+    Row("data/pgquorum.parameters.conf", either=CONTENT, remedy=empty_file),
+    Row("data/pgquorum.starts"),
+    Row("data/standby.signal"),
+    Row(STATE + "identity", refused=ALL, remedy=replace_node),
+    Row(STATE + "pledge", refused=ALL, remedy=reinitialize, provoke=switch_over_and_back),
+    Row(STATE + "pledge.given", (MISSING,), provoke=switch_over_and_back),
+    Row(STATE + "mark"),
+    Row(STATE + "timelines", refused=CONTENT, remedy=reinitialize),
+    Row(STATE + "data_directory"),
+    Row(STATE + "peers", counted=ALL),
+    Row(STATE + "member_keys", refused=CONTENT, remedy=copy_from_member),
+    Row(STATE + "lock", (MISSING,)),
+    Row(STATE + "conf/*"),
+    Row(STATE + "primary_limits"),
+    Row(STATE + "parameters.good", provoke=_restart),
+    Row(STATE + "parameters.trial", CONTENT, plant=b"work_mem = '5MB'\n"),
+    Row(STATE + "alerts", CONTENT, counted=CONTENT, plant=b"what a loss of power has left"),
+    Row(STATE + "callbacks", CONTENT, plant=_order("callbacks")),
+    Row(STATE + "introduction", CONTENT, plant=_order("signed_keys")),
+    Row(STATE + "intent", CONTENT, CONTENT, replace_node, plant=_order("intent")),
+    Row(STATE + "repaired", CONTENT, plant=_order("intent")),
+    Row(STATE + "demote", CONTENT, plant=_order("demote")),
+    Row(STATE + "force_quorum", CONTENT, CONTENT, remove_file, plant=_order("force_quorum")),
+    Row(STATE + "shut_out", CONTENT, CONTENT, replace_node, plant=_order("force_quorum")),
+    Row(STATE + "moving", CONTENT, CONTENT, replace_node, plant=_order("moving")),
+    Row(STATE + "pki/ca.crt", refused=(CUT, MISSING), either=(FLIP,), remedy=copy_from_member),
+    Row(STATE + "pki/ca.key", counted=CONTENT),
+    Row(STATE + "pki/node.crt", refused=ALL, remedy=replace_node),
+    Row(STATE + "pki/node.key", refused=ALL, remedy=replace_node),
+    Row(STATE + "pki/member-*.crt"),
+    Row(STATE + "raft/identity", refused=ALL, remedy=replace_node, named="raft"),
+    Row(STATE + "raft/lock", (MISSING,)),
+    Row(STATE + "raft/log-*", ALL, (CUT,), replace_node, (MISSING,), (FLIP,), _fill_log, named="raft"),
+    Row(STATE + "raft/snapshot-*", provoke=_fill_log),
+    Row(STATE + "raft/spare-*"),
+]
+
+
+def three_nodes(test, kind=ByHand):
+    cluster = test.cluster(kind=kind, fresh=True, settings={"pgquorum.snapshot_entries": 20, "pgquorum.log_retention": 0})
+    for node in ("node2", VICTIM):
+        cluster.join(node)
+    cluster.await_healthy()
+    cluster.sql("CREATE TABLE ledger (id serial)")
+    cluster.sql("SELECT system.set_parameter('work_mem', '5MB')")
+    assert_serves(cluster)
+    return cluster
+
+
+def files_without_row(cluster):
+    found = set()
+    for node in cluster.nodes.values():
+        for path in (*node.state.rglob("*"), *node.data.glob("pgquorum*"), *node.data.glob("pg_wal/pgquorum*")):
+            name = str(path.relative_to(node.data.parent)).removesuffix(".tmp").removesuffix(".pgquorum-tmp")
+            if path.is_file() and not any(fnmatch.fnmatch(name, row.pattern) for row in ROWS):
+                found.add(name)
+    return found
+
+
+def assert_serves(cluster):
+    """The node has every row and the cluster's settings, and could take over."""
+    await_promotable(cluster)
+    newest = cluster.value("INSERT INTO ledger DEFAULT VALUES RETURNING id")
+    rows = cluster.value("SELECT count(*) FROM ledger")
+    wait_for(lambda: cluster.sql("SELECT max(id), count(*), current_setting('work_mem') FROM ledger", node=VICTIM)
+             == [(newest, rows, "5MB")], f"{VICTIM} has all rows", errors=NOT_YET)
+    authority_keys = [cluster.nodes[node].state / "pki/ca.key" for node in ("node1", VICTIM)]
+    wait_for(lambda: len({key.read_bytes() for key in authority_keys}) == 1, "it has the authority's key", errors=(OSError,))
+
+
+def _damage(cluster, row, harm):
+    """Returns the path of the damaged file."""
+    home = cluster.nodes[VICTIM].data.parent
+    if row.provoke:
+        row.provoke(cluster)
+    if not row.plant:
+        wait_for(lambda: list(home.glob(row.pattern)), f"there is a file {row.pattern}")
+    cluster.stop(VICTIM)
+    if row.plant:
+        _write(cluster, home / row.pattern, row.plant)
+    path = max(home.glob(row.pattern))
+    harm(path)
+    return path
+
+
+def _is_healthy(cluster):
+    try:
+        return cluster.health(VICTIM)[VICTIM] == ("standby", "healthy")
+    except (*NOT_YET, KeyError):
+        return False
+
+
+def check_cell(test, cluster, row, harm):
+    path = _damage(cluster, row, harm)
+    since, node = cluster.log_size(VICTIM), cluster.nodes[VICTIM]
+    pgquorum("node", "start", "--data", node.data, "--log", node.log, check=False)
+
+    def names_file():
+        log = cluster.log_since(VICTIM, since)
+        return any(sign in log for sign in ("FATAL:  ", "closed", "worker stops")) and (row.named or path.name) in log
+    if harm in row.refused or harm in row.either:
+        wait_for(lambda: names_file() or _is_healthy(cluster), "the node serves, or its log names the file")
+        refuses = not _is_healthy(cluster)
+        assert refuses or harm in row.either, f"{harm.__name__} of {path} went unnoticed"
+        if refuses:
+            row.remedy(cluster, path)
+    assert_serves(cluster)
+    if harm in row.counted:
+        repaired = [name for (name,) in cluster.sql("SELECT path FROM system.file_repairs WHERE repairs > 0", node=VICTIM)]
+        assert any(path.is_relative_to(name) for name in repaired), repaired
+        assert f'repairing "{repaired[0]}"' in cluster.log_since(VICTIM, since)
+    if row.plant and os.path.exists(path):
+        path.unlink()
+    test.note(f"{row.pattern}, {harm.__name__}: passed")
+
+
+def row_of(name):
+    return next(row for row in ROWS if row.pattern in (name, STATE + name))
