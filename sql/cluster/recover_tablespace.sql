@@ -5,7 +5,7 @@ CREATE FUNCTION system.execute_as_owner(relation regclass, statement text, sourc
 LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp
 AS '$libdir/pgquorum_flashback', 'pgquorum_execute_as_owner';
 COMMENT ON FUNCTION system.execute_as_owner(regclass, text, text[]) IS
-  'for recover_tablespace(): the first value of a statement that runs as the table''s owner, whose privileges the caller must have; '
+  'for recover_tablespace() and choose_row_version(): the first value of a statement that runs as the table''s owner, whose privileges the caller must have; '
   'it can read the texts of the caller''s queries in sources as source_1, source_2 and so on';
 REVOKE ALL ON FUNCTION system.execute_as_owner(regclass, text, text[]) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION system.execute_as_owner(regclass, text, text[]) TO pgquorum_backup;

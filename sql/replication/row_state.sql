@@ -223,6 +223,10 @@ DECLARE
                      FROM jsonb_object_keys(choose_row_version.key) k);
   columns text;
   own_rows text := (SELECT CASE WHEN relkind = 'p' THEN '' ELSE 'ONLY ' END || table_name::text FROM pg_class WHERE oid = table_name);
+  -- Any other role writes the table with its own rights, as in a statement of its own.
+  as_owner CONSTANT boolean := (SELECT me.rolsuper AND NOT o.rolsuper FROM pg_class c JOIN pg_roles o ON o.oid = c.relowner, pg_roles me
+                                WHERE c.oid = table_name AND me.rolname = current_user);
+  statement text := format('SELECT EXISTS (SELECT FROM %s WHERE %s)', own_rows, condition);
 BEGIN
   SELECT * INTO v FROM system.row_versions(table_name) r
   WHERE r.key = choose_row_version.key AND r.site_id = choose_row_version.site_id;
@@ -230,25 +234,30 @@ BEGIN
     RAISE EXCEPTION 'there is no such version of a row of table "%"', coalesce(table_name::text, 'NULL') USING ERRCODE = '42704',
       HINT = 'system.row_versions() shows those that there are.';
   END IF;
-  IF v.deleted THEN
-    EXECUTE format('DELETE FROM %s WHERE %s', own_rows, condition);
-    RETURN;
-  END IF;
   -- What merges stays as it is; its json is no state.
   chosen := v.row_value::jsonb - ARRAY(SELECT a.attname::text FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
                                        WHERE a.attrelid = table_name AND t.typnamespace = 'crdt'::regnamespace);
-  EXECUTE format('SELECT EXISTS (SELECT FROM %s WHERE %s)', own_rows, condition) INTO shown;
+  IF as_owner THEN
+    shown := system.execute_as_owner(table_name, statement);
+  ELSIF NOT v.deleted THEN
+    EXECUTE statement INTO shown;
+  END IF;
   -- Columns that only defaults may be assigned to stay; there is always one that can be: a key stays the same by it.
   SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) INTO columns
   FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
   WHERE a.attrelid = table_name AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
     AND t.typnamespace <> 'crdt'::regnamespace AND NOT (shown AND a.attidentity = 'a');
-  IF shown THEN
-    EXECUTE format('UPDATE %4$s SET (%2$s) = (SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)) WHERE %3$s',
-                   table_name, columns, condition, own_rows) USING chosen;
+  statement := CASE
+    WHEN v.deleted THEN format('DELETE FROM %s WHERE %s', own_rows, condition)
+    WHEN shown THEN format('UPDATE %4$s SET (%2$s) = (SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, %5$L)) WHERE %3$s',
+                           table_name, columns, condition, own_rows, chosen)
+    ELSE format('INSERT INTO %1$s (%2$s) OVERRIDING SYSTEM VALUE SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, %3$L)',
+                table_name, columns, chosen) END;
+  IF as_owner THEN
+    SET CONSTRAINTS ALL IMMEDIATE;  -- a deferred trigger would run as the caller
+    PERFORM system.execute_as_owner(table_name, statement);
   ELSE
-    EXECUTE format('INSERT INTO %1$s (%2$s) OVERRIDING SYSTEM VALUE SELECT %2$s FROM jsonb_populate_record(NULL::%1$s, $1)',
-                   table_name, columns) USING chosen;
+    EXECUTE statement;
   END IF;
 END
 $$;

@@ -31,6 +31,7 @@ extern "C" {
 
 #include "bgworkers/replication/apply/execution.h"
 #include "bgworkers/replication/metadata/knowledge.h"
+#include "bgworkers/replication/table_owner.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/exact_text.h"
 
@@ -321,11 +322,15 @@ PGQUORUM_FUNCTION(pgquorum_row_versions) {
     MemoryContext memory =
         AllocSetContextCreate(CurrentMemoryContext, "pgquorum versions", ALLOCSET_DEFAULT_SIZES);
     MemoryContext before = MemoryContextSwitchTo(memory);
+    // Domains and casts run here. A superuser's table lends the caller nothing.
+    const SavedUser saved =
+        superuser_arg(table->rd_rel->relowner) ? SwitchToRole(GetUserId()) : SwitchToOwner(table);
     while (NextKept(scan, &key, &kept)) {
       CHECK_FOR_INTERRUPTS();
       PutVersionsOf(result, table, kept, key, snapshot);
       MemoryContextReset(memory);
     }
+    RestoreUser(saved);
     MemoryContextSwitchTo(before);
     EndKeptScan(scan);
     UnregisterSnapshot(snapshot);
