@@ -16,8 +16,10 @@ def used_size(path: pathlib.Path) -> int:
 
 
 def flip_bit(path: pathlib.Path, offset: int | None = None, bit: int = 0) -> None:
-    """By default in the middle of the used part."""
-    offset = used_size(path) // 2 if offset is None else offset
+    """By default in the middle of the used part, but not in padding or a line end, where it might mean nothing."""
+    if offset is None:
+        content, middle = path.read_bytes(), used_size(path) // 2
+        offset = next((at for at in range(middle, used_size(path)) if content[at] not in b"\0\n"), middle)
     with open(path, "r+b") as file:
         byte = os.pread(file.fileno(), 1, offset)
         assert byte, f"{path} has no byte {offset}"
