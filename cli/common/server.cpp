@@ -8,6 +8,7 @@
 #include <string_view>
 #include <system_error>
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/common/console.h"
@@ -193,6 +194,40 @@ bool ProcessLives(pid_t pid) {
   return name_end != std::string::npos && stat.value().substr(name_end + 2, 1) != "Z";
 }
 
+namespace {
+
+bool RunsAs(pid_t pid, uid_t account) {
+  const Result<std::string> status = identity::ReadFile("/proc/" + std::to_string(pid) + "/status");
+  return status.ok() &&
+         status.value().find("\nUid:\t" + std::to_string(account) + "\t") != std::string::npos;
+}
+
+// After a boot, and in a copy of the directory, the number in postmaster.pid may be anybody's. A
+// postmaster works in its data directory. Where that is hidden from us, the account decides, as it
+// does for PostgreSQL.
+bool IsServerOf(pid_t pid, const fs::path& data) {
+  const std::string process = "/proc/" + std::to_string(pid);
+  const Result<std::string> read = identity::ReadFile(process + "/cmdline");
+  const std::string words = read.ok() ? read.value() : "";
+  if (pid == getpid() || !(words.empty() || words.find("postgres") != std::string::npos ||
+                           words.find("postmaster") != std::string::npos)) {
+    return false;
+  }
+  std::error_code hidden;
+  const bool works_there = fs::equivalent(process + "/cwd", data, hidden);
+  struct stat directory = {};
+  return hidden ? stat(data.c_str(), &directory) != 0 || RunsAs(pid, directory.st_uid)
+                : works_there;
+}
+
+}  // namespace
+
+pid_t StrangerInLockFile(const fs::path& data) {
+  const Result<std::string> text = identity::ReadFile(data / "postmaster.pid");
+  const auto pid = static_cast<pid_t>(Number(FirstLine(text.ok() ? text.value() : "")).value_or(0));
+  return ProcessLives(pid) && RunsAs(pid, geteuid()) && !IsServerOf(pid, data) ? pid : 0;
+}
+
 std::optional<RunningServer> FindRunningServer(const fs::path& data) {
   const Result<std::string> text = identity::ReadFile(data / "postmaster.pid");
   if (!text.ok()) {
@@ -210,7 +245,7 @@ std::optional<RunningServer> FindRunningServer(const fs::path& data) {
   server.port = static_cast<uint16_t>(Number(lines[3]).value_or(0));
   server.socket_directory = lines[4];
   server.listen_host = lines[5];
-  if (!ProcessLives(server.pid)) {
+  if (!ProcessLives(server.pid) || !IsServerOf(server.pid, data)) {
     return std::nullopt;
   }
   return server;

@@ -55,8 +55,8 @@ struct ControlData {
 };
 Result<ControlData> ReadControlData(const Installation& installation, const fs::path& data);
 
-// postmaster.pid of a running server. Empty when no process of that number exists (a zombie does
-// not count).
+// postmaster.pid of a running server. Empty when the process of that number is gone, is a zombie,
+// or is not this directory's server.
 struct RunningServer {
   pid_t pid = 0;
   uint16_t port = 0;
@@ -64,6 +64,10 @@ struct RunningServer {
   std::string listen_host;       // first address; empty: none
 };
 std::optional<RunningServer> FindRunningServer(const fs::path& data);
+
+// The number in postmaster.pid, if it is that of another process of our account; else 0.
+// PostgreSQL takes such a process for a running server.
+pid_t StrangerInLockFile(const fs::path& data);
 
 // True when the process exists and is not a zombie.
 bool ProcessLives(pid_t pid);

@@ -99,6 +99,13 @@ Status DiagnoseStart(const Node& node) {
         .WithHint(
             "Start the node's other data directory, or see pgquorum cluster upgrade --rollback.");
   }
+  if (const pid_t stranger = StrangerInLockFile(data); stranger != 0) {
+    const std::string file = (data / "postmaster.pid").string();
+    return WrongState(file + " names process " + std::to_string(stranger) +
+                      ", which is not this directory's server")
+        .WithDetail("PostgreSQL does not start while a process of its account has that number.")
+        .WithHint("If no other machine or container uses the directory, remove that file.");
+  }
   if (Status lines = CheckNoFatalLines(node.directory); !lines.ok()) {
     return lines;
   }

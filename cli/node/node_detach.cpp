@@ -20,16 +20,6 @@ struct DetachOptions {
   bool dry_run = false;
 };
 
-// A file system copy of a running server has the original's postmaster.pid.
-bool HasOwnServer(const fs::path& data) {
-  const std::optional<RunningServer> running = FindRunningServer(data);
-  if (!running) {
-    return false;
-  }
-  std::error_code error;
-  return fs::equivalent("/proc/" + std::to_string(running->pid) + "/cwd", data, error) || error;
-}
-
 // Detaching the member itself would let it write beside the cluster's primary, and a copy that
 // passed for the last member would act as its origin.
 Status CheckIntent(const fs::path& data, const std::string& state, const DetachOptions& options) {
@@ -145,7 +135,7 @@ Status NodeDetach(const DetachOptions& options) {
     return WrongState(data.string() + " is not the data directory of a cluster member")
         .WithDetail("It has no file " + std::string(identity::kMarkerFile) + ".");
   }
-  if (HasOwnServer(data)) {
+  if (FindRunningServer(data)) {
     return WrongState("the server of " + data.string() + " is running")
         .WithHint("Stop it first: pgquorum node stop --data " + data.string());
   }
@@ -166,7 +156,7 @@ Status NodeDetach(const DetachOptions& options) {
         (Exists(data / boot::kStandbySignalFile) ? "standby" : "server") +
         (options.last_member
              ? "; its subscriptions and archiving go on, so never start another member"
-             : "; check its port and listen_addresses first"));
+             : "; check its port first"));
   }
   return status;
 }
