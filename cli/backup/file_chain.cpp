@@ -80,12 +80,14 @@ Status CheckIncrementalSupport(const Installation& installation) {
                    .WithHint("Use a repository: system.configure_backup().");
 }
 
-Status UnpackChain(const Installation& installation, std::vector<BackupFile>& chain,
-                   const Secrets& secrets, const fs::path& data, const ProgressSink& progress) {
+Result<bool> UnpackChain(const Installation& installation, std::vector<BackupFile>& chain,
+                         const Secrets& secrets, const fs::path& data,
+                         const ProgressSink& progress) {
   if (chain.size() == 1) {
     const Status unpacked = chain.front().Unpack(secrets, data, progress);
     RemoveQuietly(data / kBackupManifest, true);
-    return unpacked.ok() ? CheckIsFull(data) : unpacked;
+    const Status full = unpacked.ok() ? CheckIsFull(data) : unpacked;
+    return full.ok() ? Result<bool>(false) : full;
   }
   // Nothing else is known to be writable and on the same file system.
   const fs::path parts = data / "pgquorum_parts";
@@ -93,11 +95,17 @@ Status UnpackChain(const Installation& installation, std::vector<BackupFile>& ch
   combine.argv = {installation.Program("pg_combinebackup"), "--no-manifest", "--output",
                   parts / "all"};
   Status status = identity::MakeDirectory(parts);
+  bool all_have_checksums = true;
+  bool last_has_checksums = false;
   for (std::size_t i = 0; i < chain.size() && status.ok(); ++i) {
     const fs::path part = parts / std::to_string(i + 1);
     combine.argv.push_back(part);
     status = identity::MakeDirectory(part);
     status = status.ok() ? chain[i].Unpack(secrets, part, progress) : status;
+    const Result<ControlData> control = status.ok() ? ReadControlData(installation, part) : status;
+    status = control.status();
+    last_has_checksums = control.ok() && control.value().checksums;
+    all_have_checksums = all_have_checksums && last_has_checksums;
   }
   if (!status.ok()) {
     return status;
@@ -106,7 +114,7 @@ Status UnpackChain(const Installation& installation, std::vector<BackupFile>& ch
   status = RunOrFail(combine, "combine the backups").status();
   status = status.ok() ? MoveContents(parts / "all", data) : std::move(status).WithHint(kChainHint);
   RemoveQuietly(parts, true);
-  return status;
+  return status.ok() ? Result<bool>(last_has_checksums && !all_have_checksums) : status;
 }
 
 }  // namespace pgquorum::cli

@@ -29,8 +29,10 @@ class BackupFile {
 // 0A000 unless these programs know incremental backups.
 Status CheckIncrementalSupport(const Installation& installation);
 
-// Fills the empty directory `data` with the state of the last file.
-Status UnpackChain(const Installation& installation, std::vector<BackupFile>& chain,
-                   const Secrets& secrets, const fs::path& data, const ProgressSink& progress);
+// Fills the empty directory `data` with the state of the last file. True if that file has data
+// checksums and an earlier one has none: pages from that one then fail the check.
+Result<bool> UnpackChain(const Installation& installation, std::vector<BackupFile>& chain,
+                         const Secrets& secrets, const fs::path& data,
+                         const ProgressSink& progress);
 
 }  // namespace pgquorum::cli

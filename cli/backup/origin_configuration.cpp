@@ -133,6 +133,11 @@ Status InheritConfiguration(const fs::path& data, const fs::path& state, const s
   return WriteFile(state / upgrade::kInheritedFile, restored.former.Snapshot());
 }
 
+Status NoteEncryptedBackups(const fs::path& data) {
+  return WriteFile(data / "pgquorum.encrypted",
+                   "The origin's backups were encrypted. See system.configure_backup().\n");
+}
+
 void RemoveDescription(const fs::path& data) {
   std::error_code error;
   fs::remove(data / kDescriptionFile, error);

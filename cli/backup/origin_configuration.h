@@ -30,6 +30,8 @@ Result<std::map<std::string, std::string>> OriginSettings(const Installation& in
 // For a cluster that is founded on a copy of another's data: has its first node, with the state
 // directory `state`, take over that one's configuration. It names what is left out.
 Status InheritConfiguration(const fs::path& data, const fs::path& state, const std::string& node);
+// Has system.configure_backup() encrypt by default, on this server and on those that join it.
+Status NoteEncryptedBackups(const fs::path& data);
 // Once that cluster exists, so that its own copies do not have it.
 void RemoveDescription(const fs::path& data);
 

@@ -176,7 +176,9 @@ Result<PgBackRest> PgBackRest::Open(const std::string& location, const std::stri
     }
   }
   status = Configure(config, repository, secrets, {});
-  return status.ok() ? Result<PgBackRest>({config, repository.stanza, scratch}) : status;
+  PgBackRest opened(config, repository.stanza, scratch);
+  opened.encrypted_ = repository.encrypted;
+  return status.ok() ? Result<PgBackRest>(std::move(opened)) : status;
 }
 
 std::string PgBackRest::Version() {

@@ -60,6 +60,8 @@ class PgBackRest {
   const fs::path& config() const { return config_; }
   const std::string& stanza() const { return stanza_; }
   const fs::path& scratch() const { return scratch_; }
+  // Known only after Open().
+  bool encrypted() const { return encrypted_; }
 
  private:
   // Paths begin with the archive's id.
@@ -69,6 +71,7 @@ class PgBackRest {
   fs::path config_;
   std::string stanza_;
   fs::path scratch_;
+  bool encrypted_ = false;
 };
 
 }  // namespace pgquorum::cli

@@ -128,8 +128,16 @@ Status ReplayArchive(const PgBackRest& repository, const backup::RecoveryPlan& p
              : BlameWalFile(status, plan, errors);
 }
 
-Status ReplayOwnWal(const RecoveryPlace& place, AuxiliaryServer& server) {
-  return Replay(place, server, {}, {}, [] {});
+Status ReplayOwnWal(const RecoveryPlace& place, AuxiliaryServer& server,
+                    bool pages_lack_checksums) {
+  if (!pages_lack_checksums) {
+    return Replay(place, server, {}, {}, [] {});
+  }
+  Warn("not all of the files have data checksums, so the restored server has them off");
+  const Status status = Replay(place, server, {{"ignore_checksum_failure", "on"}}, {}, [] {});
+  Command disable;
+  disable.argv = {server.installation().Program("pg_checksums"), "--disable", place.data};
+  return status.ok() ? RunOrFail(disable, "turn data checksums off").status() : status;
 }
 
 Status RestoreNodeFiles(const fs::path& data) {

@@ -25,8 +25,9 @@ Status ReplayArchive(const PgBackRest& repository, const backup::RecoveryPlan& p
                      const RecoveryPlace& place, AuxiliaryServer& server,
                      const std::function<void(uint64_t)>& progress);
 
-// The same for files that hold all their WAL.
-Status ReplayOwnWal(const RecoveryPlace& place, AuxiliaryServer& server);
+// The same for files that hold all their WAL. If some pages lack the checksums that the control
+// file promises, the result has data checksums off.
+Status ReplayOwnWal(const RecoveryPlace& place, AuxiliaryServer& server, bool pages_lack_checksums);
 
 // Puts both back.
 Status RestoreNodeFiles(const fs::path& data);

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "cli/backup/file_chain.h"
+#include "cli/backup/origin_configuration.h"
 #include "cli/backup/outside_configuration.h"
 #include "cli/backup/progress_line.h"
 #include "cli/backup/recovery.h"
@@ -78,6 +79,7 @@ class Restorer {
       return recovery.status();
     }
     const backup::RecoveryPlan& plan = recovery.value().plan();
+    encrypted_ = repository.value().encrypted();
     with_fusion_ = static_cast<bool>(plan.fusion_cut);
     if (!with_fusion_ && arguments_["fusion_storage"].given) {
       return InvalidArgument("backup " + plan.backup.label + " has no fusion tables")
@@ -94,11 +96,12 @@ class Restorer {
   }
 
   Result<Json> FromFiles(std::vector<BackupFile>& chain, const fs::path& scratch) {
+    encrypted_ = !secrets_.passphrase.empty();  // a plain file is refused with one
     Status status = Write(scratch, [&](AuxiliaryServer& server) {
-      Status unpacked = UnpackChain(installation_, chain, secrets_, place_.data, sink_);
+      const Result<bool> mixed = UnpackChain(installation_, chain, secrets_, place_.data, sink_);
       RemoveQuietly(place_.data / kOutsideConfiguration, true);  // of some earlier backup
-      unpacked = unpacked.ok() ? LocalizeConfiguration(place_.data) : unpacked;
-      return unpacked.ok() ? ReplayOwnWal(place_, server) : unpacked;
+      const Status local = mixed.ok() ? LocalizeConfiguration(place_.data) : mixed.status();
+      return local.ok() ? ReplayOwnWal(place_, server, mixed.value()) : local;
     });
     for (BackupFile& file : chain) {
       status =
@@ -139,6 +142,12 @@ class Restorer {
                !usable.ok()) {
       Warn("correct the restored configuration before you start the server: " + usable.detail());
     }
+    if (status.ok() && encrypted_) {
+      Warn(
+          "the backup was encrypted: system.configure_backup() will encrypt too, and needs the "
+          "file passphrase in the folder backup of each node's state directory");
+      status = NoteEncryptedBackups(place_.data);
+    }
     return status;
   }
 
@@ -147,6 +156,7 @@ class Restorer {
   Secrets secrets_;
   RecoveryPlace place_;
   bool with_fusion_ = false;
+  bool encrypted_ = false;
   ProgressLine line_;
   ProgressSink sink_ = [this](const std::string& phase, uint32_t percent) {
     line_.Show(phase, percent);
@@ -233,6 +243,9 @@ Result<Output> RestoreCluster(const Arguments& arguments, const Secrets& secrets
       !founded.ok()) {
     Warn(data + " is restored, but no member yet; go on with pgquorum node init");
     return founded;
+  }
+  if (!first_node && !dry_run) {
+    Warn("the server has its origin's port; on the origin's machine, start it with another");
   }
   Json& json = facts.value();
   json["data"] = data;

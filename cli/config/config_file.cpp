@@ -234,6 +234,11 @@ std::string AddListenAddress(std::string_view list, const std::string& host) {
   return JoinAddresses(addresses);
 }
 
+bool HasOnlyLoopback(std::string_view list) {
+  const std::vector<std::string> addresses = SplitAddresses(list);
+  return std::all_of(addresses.begin(), addresses.end(), IsLoopback);
+}
+
 std::string WildcardAddresses(std::string_view list) {
   std::vector<std::string> addresses = SplitAddresses(list);
   std::erase_if(addresses, [](const std::string& address) { return !IsWildcard(address); });

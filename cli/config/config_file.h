@@ -40,6 +40,8 @@ std::string HbaLineError(std::string_view line);
 std::string AddListenAddress(std::string_view list, const std::string& host);
 // Only the wildcards of listen_addresses: they mean the same on every machine.
 std::string WildcardAddresses(std::string_view list);
+// Whether no other machine reaches any address of that list.
+bool HasOnlyLoopback(std::string_view list);
 
 }  // namespace pgquorum::cli
 

@@ -1,5 +1,6 @@
 // pgquorum cluster upgrade: takes this machine's node to another major version of PostgreSQL
 // (docs/design/0054).
+#include "cli/backup/origin_configuration.h"
 #include "cli/setup/cluster_join.h"
 #include "cli/grammar/commands.h"
 #include "cli/setup/join_source.h"
@@ -159,7 +160,9 @@ Status NodeUpgrade::Convert(const failover::ClusterState& cluster) {
   }
   plan_.node.system_identifier = control.value().system_identifier;
   record_.shares_files = arguments_["transfer"].text == "link";
-  status = MakeMember(plan_, undo_);
+  const auto repository = backup::ReadRepository(cluster.records());
+  status = repository && repository->encrypted ? NoteEncryptedBackups(plan_.data) : Status::Ok();
+  status = status.ok() ? MakeMember(plan_, undo_) : status;
   return status.ok() ? SaveRecord() : status;
 }
 

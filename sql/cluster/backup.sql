@@ -79,13 +79,20 @@ $$;
 COMMENT ON FUNCTION pgquorum_internal.check_repository_choice() IS 'raises unless this session may choose a backup repository';
 REVOKE ALL ON FUNCTION pgquorum_internal.check_repository_choice() FROM PUBLIC;
 
-CREATE FUNCTION system.configure_backup(repository text, encrypt boolean DEFAULT false, timeout interval DEFAULT '3 minutes')
+CREATE FUNCTION system.configure_backup(repository text, encrypt boolean DEFAULT NULL, timeout interval DEFAULT '3 minutes')
 RETURNS text LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   stanza text;
   former CONSTANT text := (SELECT s.repository FROM system.backup_status s);
 BEGIN
   PERFORM pgquorum_internal.check_repository_choice();
+  -- Only an explicit false ends encryption. A restore or an upgrade of encrypted backups leaves that file.
+  IF encrypt IS NULL THEN
+    encrypt := coalesce((SELECT s.encrypted FROM system.backup_status s), (pg_stat_file('pgquorum.encrypted', true)).size IS NOT NULL);
+    IF encrypt THEN
+      RAISE NOTICE 'the backups will be encrypted, as the earlier ones were' USING HINT = 'For plain backups, give encrypt => false.';
+    END IF;
+  END IF;
   stanza := pgquorum_internal.configure_backup(repository, encrypt, timeout);
   -- A standby cluster gets the privileges from the primary one. It needs the timeout once it is promoted.
   IF pg_is_in_recovery() THEN

@@ -2,7 +2,8 @@
 """Backup files with only the blocks that PostgreSQL has tracked as changed."""
 from pgquorum_tap import main
 from pgquorum_tap.backup import own, query_copy, write_secrets
-from pgquorum_tap.cluster import major_version, pgquorum
+from pgquorum_tap.cluster import bindir, major_version, pgquorum
+from pgquorum_tap.machine import as_account
 from pgquorum_tap.operating import await_promotable, await_rows
 from pgquorum_tap.tap import Unfit
 
@@ -60,4 +61,25 @@ def a_chain_crosses_a_switchover(test):
     assert back_up("third", "cut", check=False) and not (home / "third").exists()
 
 
-main(an_older_server_is_refused, a_chain_crosses_a_switchover)
+def a_chain_that_gains_checksums_is_restored_without(test):
+    if major_version() < 17:
+        test.skip("the server has no summarize_wal")
+    cluster = test.cluster(nodes=1, settings={"summarize_wal": "on"})
+    home, data = own(test.directory(), cluster.account), cluster.nodes["node1"].data
+
+    def change_checksums(option):
+        cluster.stop("node1")
+        as_account(bindir() / "pg_checksums", option, "--no-sync", data)
+        cluster.start("node1")
+        cluster.await_healthy()
+    change_checksums("--disable")
+    cluster.sql("CREATE TABLE t AS SELECT generate_series(1, 10000) id")
+    cluster.sql("VACUUM FREEZE t")
+    pgquorum("backup", "full", "--data", data, "--output", home / "full")
+    change_checksums("--enable")
+    pgquorum("backup", "incremental", "--data", data, "--base", home / "full", "--output", home / "next")
+    said = pgquorum("restore", "--input", home / "full", "--input", home / "next", "--data", home / "restored").stderr
+    assert "has them off" in said and query_copy(home / "restored", cluster.account, DIGEST) == cluster.sql(DIGEST), said
+
+
+main(an_older_server_is_refused, a_chain_crosses_a_switchover, a_chain_that_gains_checksums_is_restored_without)
