@@ -14,11 +14,18 @@ namespace {
 constexpr std::size_t kMaxCheckErrorBytes = 440;
 constexpr std::size_t kMaxBackupPhaseBytes = 64;
 
+// pgBackRest takes the control file from the primary, and the pages from the standby.
+bool LacksChecksumsOfPrimary(const NodeState& state, failover::NodeId node) {
+  return !state.Gossip(node, kNoChecksumsTopic).empty() &&
+         state.Gossip(state.cluster.appointment().node, kNoChecksumsTopic).empty();
+}
+
 bool IsBackupStandby(const NodeState& state, failover::NodeId node) {
   const failover::ClusterState& cluster = state.cluster;
   return cluster.IsPrimaryCluster() && cluster.settings().backup_port != 0 &&
          ApplyDelayMs(cluster, node) == 0 && !IsRemote(cluster, cluster.appointment().node, node) &&
-         CanBeSource(cluster, state.peers, node, state.Now());
+         CanBeSource(cluster, state.peers, node, state.Now()) &&
+         !LacksChecksumsOfPrimary(state, node);
 }
 
 // After a reinstatement, until the archive follows the other cluster's timeline.

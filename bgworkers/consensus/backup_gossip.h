@@ -10,6 +10,8 @@
 namespace pgquorum::consensus {
 
 inline constexpr char kBackupTopic[] = "backup";
+// Present if the node has no data checksums.
+inline constexpr char kNoChecksumsTopic[] = "no_checksums";
 // Of backup_link.h. The other cluster of a pair hears them too.
 // The attempt, and then the certificate unless this end has given up.
 inline constexpr char kLinkTopic[] = "backup_link";

@@ -346,13 +346,12 @@ void LocalServer::RefreshMark(const PostgresFacts& pg, TimeNs now) {
       return;
     }
     boot.mark_compared = 1;
-    if (!facts_.restored && EndsBelowMark(facts_.history, mark_.position())) {
+    const std::string why = facts_.restored ? "" : WhyWalIsShort(facts_.history, mark_.position());
+    if (!why.empty()) {
       boot.restored = 1;
       facts_.restored = true;
-      ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: its WAL ends "
-                           "at %s, but had reached %s",
-                           failover::ToString(facts_.position()).c_str(),
-                           failover::ToString(mark_.position()).c_str())));
+      ereport(LOG, (errmsg("pgquorum: this data directory is not accepted for quorum: %s",
+                           why.c_str())));
     }
   }
   // The next boot believes that the cluster began the mark's timeline.

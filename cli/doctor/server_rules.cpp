@@ -69,7 +69,9 @@ Finding Checksums(const Facts& facts) {
     return SettingOf(settings, "data_checksums") == "off" ? "data checksums are off" : "";
   };
   return OnEveryServer(facts, fault, Level::kWarning, "data checksums are on",
-                       "Run pg_checksums --enable on each stopped node, standbys first.");
+                       "With pgquorum 0.4.0 or later on all nodes, for one standby at a time: "
+                       "pgquorum node stop, pg_checksums --enable, pgquorum node start, and wait "
+                       "until it is healthy. Switch over, and do the same on the old primary.");
 }
 
 Finding Encryption(const Facts& facts) {

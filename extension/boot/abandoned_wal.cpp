@@ -79,8 +79,12 @@ Status CopySegments(const Segments& segments, uint64_t segment_size, const fs::p
     return Status::Error("53100", "it exceeds 1 GB, or half of the state directory's free space");
   }
   for (const auto& [path, file] : segments) {
-    if (fs::copy_file(path, directory / path.filename(), error); error) {
-      return FileFailed("copy", path, error);
+    const Result<std::string> segment = identity::ReadFile(path, segment_size);
+    Status copied = segment.ok()
+                        ? identity::WriteFileDurably(directory / path.filename(), segment.value())
+                        : segment.status();
+    if (!copied.ok()) {
+      return copied;
     }
   }
   return Status::Ok();
@@ -88,7 +92,8 @@ Status CopySegments(const Segments& segments, uint64_t segment_size, const fs::p
 
 }  // namespace
 
-Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork) {
+Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork,
+                        const OnLine& log) {
   const fs::path root = fs::path(paths.state_directory) / "abandoned";
   const fs::path directory = root / std::to_string(epoch);
   const fs::path wal = fs::path(paths.data_directory) / kWalDirectory;
@@ -107,6 +112,11 @@ Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork)
   const std::map<Lsn, std::string> commits = FindCommits(paths, segments, Lsn(fork));
   if (commits.empty()) {
     return Status::Ok();
+  }
+  if (log != nullptr) {
+    log(("the rewind discards " + std::to_string(commits.size()) +
+         " commits; keeping their WAL in \"" + directory.string() + "\"")
+            .c_str());
   }
   std::string list;
   for (const auto& [lsn, line] : commits) {

@@ -6,12 +6,13 @@
 
 #include <cstdint>
 
+#include "extension/boot/program.h"
 #include "extension/boot/repair.h"
 
 namespace pgquorum::boot {
 
 // The server is stopped. Does nothing if no commit follows `fork`, or if this epoch has its files.
-Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork);
+Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork, const OnLine& log);
 
 }  // namespace pgquorum::boot
 

@@ -92,7 +92,8 @@ void CarryOutIntent(const std::string& state_directory) {
                     Directory(my_exec_path),
                     ConfigFileName,
                     static_cast<uint32_t>(wal_segment_size),
-                    SkipCrashRecovery};
+                    SkipCrashRecovery,
+                    KeepChecksumsOff};
   for (uint32_t attempt = 1;; ++attempt) {
     Repair repair = AttemptRepair(paths, LogLine);
     switch (repair.result) {

@@ -252,4 +252,15 @@ bool SkipCrashRecovery() {
   return skips;
 }
 
+void KeepChecksumsOff() {
+  bool intact = false;
+  ControlFileData* control = get_controlfile(DataDir, &intact);
+  if (intact && control->data_checksum_version != 0 && !DataChecksumsEnabled()) {
+    control->data_checksum_version = 0;
+    update_controlfile(DataDir, control, false);  // it is synced with the rest of the rewind
+    ereport(LOG, (errmsg("pgquorum: data checksums stay off, although the source has them")));
+  }
+  pfree(control);
+}
+
 }  // namespace pgquorum::boot

@@ -21,4 +21,8 @@ Status AccountForLastLife(const std::string& state_directory, bool repair_failed
 // changed, if that would not do.
 bool SkipCrashRecovery();
 
+// pg_rewind installs the source's control file, but leaves most pages as they are. If this server
+// had no data checksums at its start, this takes them out of that file again.
+void KeepChecksumsOff();
+
 }  // namespace pgquorum::boot

@@ -16,6 +16,7 @@ struct RepairPaths {
   std::string config_file;    // in force, absolute
   uint32_t wal_segment_size = uint32_t{16} << 20;
   bool (*skip_recovery)() = nullptr;  // SkipCrashRecovery(), which needs the server
+  void (*after_rewind)() = nullptr;   // KeepChecksumsOff(), likewise
 };
 
 enum class RepairResult {

@@ -224,13 +224,17 @@ RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
   }
   const std::optional<uint64_t> fork = LeadingLsn(TextAfter(probe.output, kDiverged));
   if (intent.keep_wal && fork) {
-    // The loss was accepted, so a failure does not keep the node out of the cluster.
-    const Status kept = KeepAbandonedWal(paths, intent.epoch_number, *fork);
+    // Most such commits were never acknowledged, so a failure does not keep the node out.
+    const Status kept = KeepAbandonedWal(paths, intent.epoch_number, *fork, log);
     if (!kept.ok() && log != nullptr) {
       log(("the abandoned WAL is not kept in full: " + kept.message()).c_str());
     }
   }
-  return RewindStopped(paths, source, FindNeededWal(paths, probe.output), log);
+  RewindRun run = RewindStopped(paths, source, FindNeededWal(paths, probe.output), log);
+  if (run.program.success && paths.after_rewind != nullptr) {
+    paths.after_rewind();
+  }
+  return run;
 }
 
 Status RemoveRewindLock(const std::string& data_directory) {

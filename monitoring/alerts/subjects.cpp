@@ -46,6 +46,8 @@ constexpr Subject kSubjects[] = {
     {"multimaster.streams_down", Scope::kCluster, Type::kNumber,
      "streams from and to other sites that do not run"},
     {"node.connections", Scope::kNode, Type::kNumber, "client sessions"},
+    {"node.discarded_commits", Scope::kNode, Type::kBoolean,
+     "a rewind of the node has discarded commits within the last hour"},
     {"node.disk_used_percent", Scope::kNode, Type::kNumber,
      "the fullest file system of the data directory, pg_wal and the state directory"},
     {"node.disk_writable", Scope::kNode, Type::kBoolean, "the node can write its WAL"},

@@ -83,7 +83,7 @@ $$;
 COMMENT ON FUNCTION pgquorum_internal.lost_transactions() IS 'rows of system.lost_transactions';
 
 CREATE VIEW system.lost_transactions AS SELECT * FROM pgquorum_internal.lost_transactions();
-COMMENT ON VIEW system.lost_transactions IS 'the commits that this node gave up when it was rewound after a takeover or a forced failover';
+COMMENT ON VIEW system.lost_transactions IS 'the commits that this node gave up when it was rewound, whether or not they were acknowledged';
 COMMENT ON COLUMN system.lost_transactions.epoch IS 'in which the node was rewound';
 COMMENT ON COLUMN system.lost_transactions.wal_directory IS 'on this node; it keeps their WAL for pg_waldump';
 

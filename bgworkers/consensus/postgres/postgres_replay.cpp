@@ -10,6 +10,8 @@
 
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/postgres/postgres_timeline.h"
+#include "cluster/policy/mark_policy.h"
+#include "cluster/policy/wal_damage.h"
 #include "pgcommon/wal_files.h"
 #include "sqlstates.h"
 
@@ -118,10 +120,36 @@ std::optional<History> HistoryUpTo(const History& replayed, Lsn end) {
   return History{std::move(chain), newest, end};
 }
 
+bool EndsAtDamagedRecord(const History& replayed) {
+  static_assert(kWalPageSize == XLOG_BLCKSZ);
+  const std::vector<TimelineSwitch> chain = ReadableTimelines(replayed);
+  pg::WalFiles files(chain);
+  XLogReaderState* reader = nullptr;
+  bool readable = false;
+  const Status status = Guarded("could not read the WAL files", [&] {
+    reader = files.reader();
+    readable = HasRecordAt(reader, replayed.end.value());
+  });
+  const auto read_page = [reader](Lsn page, char* bytes) {
+    return reader->routine.page_read(reader, page.value(), XLOG_BLCKSZ, page.value(), bytes) > 0;
+  };
+  return status.ok() && !readable && !files.failed() &&
+         HasDamagedRecordAt(replayed.end, static_cast<uint64_t>(wal_segment_size), read_page);
+}
+
 }  // namespace
 
 Result<bool> WalRecordFollows(const History& history, Lsn from) {
   return RecordFollowsIn(ReadableTimelines(history), from);
+}
+
+std::string WhyWalIsShort(const History& replayed, failover::Position mark) {
+  const std::string end = ToString(failover::Position{replayed.timeline, replayed.end});
+  if (EndsBelowMark(replayed, mark)) {
+    return "its WAL ends at " + end + ", but had reached " + ToString(mark);
+  }
+  // A directory without a watermark is new, or an administrator has accepted it as it is.
+  return mark && EndsAtDamagedRecord(replayed) ? "its WAL has a damaged record at " + end : "";
 }
 
 std::optional<History> WalEndScan::Poll(const History& replayed) {

@@ -54,6 +54,10 @@ class ReplayEndDetector {
 // segment means "no record").
 Result<bool> WalRecordFollows(const failover::History& history, Lsn from);
 
+// Why the first replay of this boot has ended before WAL that the node had flushed: below its
+// watermark, or at a record with a flipped bit. Empty if it has not, as far as the node can tell.
+std::string WhyWalIsShort(const failover::History& replayed, failover::Position mark);
+
 // Reads the WAL on disk ahead of replay, a few megabytes at each call, to find where replay will
 // end. Valid only as long as nothing is received.
 class WalEndScan {

@@ -5,6 +5,7 @@
 
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/recovery_objectives.h"
+#include "bgworkers/consensus/tasks/discarded_commits.h"
 #include "bgworkers/consensus/tasks/taken_ports.h"
 #include "cluster/failover/virtual_ip_state.h"
 #include "bgworkers/consensus/wall_clock.h"
@@ -79,6 +80,8 @@ alerts::Instance ObserveNode(const NodeState& state, const failover::Member& mem
   }
   const std::string taken_ports(state.Gossip(member.id, kTakenPortsTopic));
   node.Set("node.port_taken", !taken_ports.empty(), taken_ports);
+  const std::string discarded(state.Gossip(member.id, kDiscardedCommitsTopic));
+  node.Set("node.discarded_commits", !discarded.empty(), discarded);
   const failover::NodeReport* fresh = state.FreshReport(member.id);
   const std::string virtual_ip = fresh != nullptr ? VirtualIpProblem(state.cluster, *fresh) : "";
   node.Set("node.virtual_ip_failed", !virtual_ip.empty(), virtual_ip);

@@ -232,6 +232,7 @@ class BackupTask : public Task {
     current_.Step(backups.repository, Action::kCheck, state, host);
     candidate_.Step(candidate, LeadsBackups(state) ? Action::kCreate : Action::kCheck, state, host);
     const backup::WorkReport progress = runner_.Progress();
+    host.Gossip(kNoChecksumsTopic, SettingInForce("data_checksums") == "off" ? "true" : "");
     host.Gossip(kBackupTopic, BackupGossip{WatchFusion(backups, state, host), candidate_.result(),
                                            progress.phase, progress.percent}
                                   .Encode());

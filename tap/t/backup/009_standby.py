@@ -5,7 +5,8 @@ import ssl
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp
-from pgquorum_tap.cluster import NOT_YET
+from pgquorum_tap.cluster import NOT_YET, bindir
+from pgquorum_tap.machine import as_account
 from pgquorum_tap.ports import free_ports
 
 PORT = free_ports(1)
@@ -94,5 +95,19 @@ def a_backup_survives_the_death_of_either_end(_, cluster):
         wait_for(lambda: not is_listening(), "the port is closed")
 
 
+def a_standby_without_the_primarys_checksums_is_not_chosen(test, _):
+    cluster = test.cluster(BackedUp, nodes=2)
+    (standby,) = cluster.standbys()
+    cluster.stop(standby)
+    as_account(bindir() / "pg_checksums", "--disable", "--no-sync", cluster.nodes[standby].data)
+    cluster.start(standby)
+    cluster.await_healthy()
+    cluster.sql("CREATE TABLE t AS SELECT generate_series(1, 20000) n")
+    cluster.set(backup_port=free_ports(1))
+    cluster.configure().backup("full")
+    assert outcome(cluster) == (True, 1)
+    assert cluster.restored("latest", CONTENT) == cluster.sql(CONTENT)
+
+
 main(a_standby_takes_every_kind, the_primary_steps_in_if_its_port_is_taken, a_members_own_certificate_is_refused,
-     a_backup_survives_the_death_of_either_end, shared=backed_up)
+     a_backup_survives_the_death_of_either_end, a_standby_without_the_primarys_checksums_is_not_chosen, shared=backed_up)

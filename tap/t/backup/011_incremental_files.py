@@ -18,6 +18,25 @@ def an_older_server_is_refused(test):
     assert "need PostgreSQL 17" in said and not output.exists(), said
 
 
+def check_chain_that_gains_checksums(test):
+    cluster = test.cluster(nodes=1, settings={"summarize_wal": "on"})
+    home, data = own(test.directory(), cluster.account), cluster.nodes["node1"].data
+
+    def change_checksums(option):
+        cluster.stop("node1")
+        as_account(bindir() / "pg_checksums", option, "--no-sync", data)
+        cluster.start("node1")
+        cluster.await_healthy()
+    change_checksums("--disable")
+    cluster.sql("CREATE TABLE t AS SELECT generate_series(1, 10000) id")
+    cluster.sql("VACUUM FREEZE t")
+    pgquorum("backup", "full", "--data", data, "--output", home / "full")
+    change_checksums("--enable")
+    pgquorum("backup", "incremental", "--data", data, "--base", home / "full", "--output", home / "next")
+    said = pgquorum("restore", "--input", home / "full", "--input", home / "next", "--data", home / "restored").stderr
+    assert "has them off" in said and query_copy(home / "restored", cluster.account, DIGEST) == cluster.sql(DIGEST), said
+
+
 def a_chain_crosses_a_switchover(test):
     if major_version() < 17:
         test.skip("the server has no summarize_wal")
@@ -59,27 +78,7 @@ def a_chain_crosses_a_switchover(test):
         assert "oldest first" in restore(*wrong, check=False), wrong
     (home / "cut").write_bytes((home / "first").read_bytes()[:-1])
     assert back_up("third", "cut", check=False) and not (home / "third").exists()
+    check_chain_that_gains_checksums(test)
 
 
-def a_chain_that_gains_checksums_is_restored_without(test):
-    if major_version() < 17:
-        test.skip("the server has no summarize_wal")
-    cluster = test.cluster(nodes=1, settings={"summarize_wal": "on"})
-    home, data = own(test.directory(), cluster.account), cluster.nodes["node1"].data
-
-    def change_checksums(option):
-        cluster.stop("node1")
-        as_account(bindir() / "pg_checksums", option, "--no-sync", data)
-        cluster.start("node1")
-        cluster.await_healthy()
-    change_checksums("--disable")
-    cluster.sql("CREATE TABLE t AS SELECT generate_series(1, 10000) id")
-    cluster.sql("VACUUM FREEZE t")
-    pgquorum("backup", "full", "--data", data, "--output", home / "full")
-    change_checksums("--enable")
-    pgquorum("backup", "incremental", "--data", data, "--base", home / "full", "--output", home / "next")
-    said = pgquorum("restore", "--input", home / "full", "--input", home / "next", "--data", home / "restored").stderr
-    assert "has them off" in said and query_copy(home / "restored", cluster.account, DIGEST) == cluster.sql(DIGEST), said
-
-
-main(an_older_server_is_refused, a_chain_crosses_a_switchover, a_chain_that_gains_checksums_is_restored_without)
+main(an_older_server_is_refused, a_chain_crosses_a_switchover)

@@ -133,8 +133,8 @@ def a_forced_promotion_states_and_lists_its_loss(_, cluster):
     for node in REGIONS[home]:
         # Autovacuum commits too.
         assert set(lost) <= set(cluster.sql("SELECT xid FROM system.lost_transactions WHERE committed_at < now()", node=node))
-        assert cluster.sql("SET ROLE ops; SELECT status, measured > '0' FROM system.dr_measurements WHERE objective = 'rpo'",
-                           node=node) == [("met", True)]
+        assert cluster.sql("SET ROLE ops; SELECT status, measured > '0' FROM system.dr_measurements WHERE objective = 'rpo' "
+                           "ORDER BY epoch DESC LIMIT 1", node=node) == [("met", True)]
     times = cluster.sql("SELECT measured, measured_at FROM system.dr_measurements WHERE scenario = 'region' ORDER BY epoch")
     latest = cluster.sql("SELECT measured, measured_at FROM system.dr_objectives WHERE (objective, scenario) = ('rto', 'region')")
     assert len(times) >= 2 and times[-1:] == latest, (times, latest)
