@@ -35,6 +35,7 @@ class Recovery {
   Status FindChain();
   Status FollowChain(uint64_t newest);
   Status Load(uint64_t sequence, std::string& content);
+  bool IsSizeOfAnotherFile(uint64_t sequence, uint64_t size) const;
   Status CheckEndIsThere(uint64_t sequence, std::string_view content, uint64_t end) const;
   Status Replay(const Link& link, bool oldest);
   bool ReplayHeader(const SegmentHeader& header, bool oldest);
@@ -85,11 +86,23 @@ Status Recovery::Load(uint64_t sequence, std::string& content) {
   return read.status();
 }
 
+// The segment size may have been raised since. Older segments and spares then have the former one.
+bool Recovery::IsSizeOfAnotherFile(uint64_t sequence, uint64_t size) const {
+  const Result<std::vector<std::string>> names = fs_.List(directory_);
+  return names.ok() && size >= kSmallestSegmentBytes &&
+         std::ranges::any_of(names.value(), [&](const std::string& name) {
+           const auto file = fs_.Open(JoinPath(directory_, name), OpenMode::kRead);
+           const Result<uint64_t> other = file.ok() ? file.value()->Size() : file.status();
+           return name != SegmentName(sequence) && other.ok() && other.value() == size;
+         });
+}
+
 // A segment has its full size before its first byte is written. If the newest one is shorter, and
 // no zeroes show that the log ended before the cut, nothing tells which terms and votes are lost.
 Status Recovery::CheckEndIsThere(uint64_t sequence, std::string_view content, uint64_t end) const {
   const std::string_view next = content.substr(end, kRecordHeaderBytes);
-  if (content.size() >= segment_bytes_ || next == std::string(kRecordHeaderBytes, '\0')) {
+  if (content.size() >= segment_bytes_ || next == std::string(kRecordHeaderBytes, '\0') ||
+      IsSizeOfAnotherFile(sequence, content.size())) {
     return Status::Ok();
   }
   return Status::Error(kErrDamaged, "Raft log segment \"" +

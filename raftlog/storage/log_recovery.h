@@ -19,6 +19,8 @@
 
 namespace pgquorum::raft {
 
+inline constexpr uint64_t kSmallestSegmentBytes = 65'536;
+
 struct LogImage {
   LogIndex index;
   HardState hard_state;

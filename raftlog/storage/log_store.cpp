@@ -6,13 +6,15 @@
 #include "base/check.h"
 #include "raftlog/errors.h"
 #include "raftlog/storage/errors.h"
+#include "raftlog/storage/log_recovery.h"
 
 #include "base/pure.h"
 
 namespace pgquorum::raft {
 
 Status LogStoreOptions::Validate() const {
-  if (segment_bytes < 65'536 || segment_bytes > (uint64_t{1} << 30) || segment_bytes % 4096 != 0) {
+  if (segment_bytes < kSmallestSegmentBytes || segment_bytes > (uint64_t{1} << 30) ||
+      segment_bytes % 4096 != 0) {
     return Status::Error(kErrBadOption,
                          "segment size must be a multiple of 4 kB between 64 kB and 1 GB");
   }
