@@ -9,6 +9,7 @@
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
 #include "cli/common/server.h"
+#include "cli/node/state_lock.h"
 #include "cli/setup/address_checks.h"
 #include "base/storage/files.h"
 #include "cluster/identity/identity.h"
@@ -143,6 +144,10 @@ Status SetAddress(const AddressOptions& options) {
   const Result<NodeIdentity> before = identity::Load<NodeIdentity>(state / identity::kIdentityFile);
   if (!before.ok()) {
     return before.status();
+  }
+  const auto lock = LockStateDirectory(state);
+  if (!lock.ok()) {
+    return lock.status();
   }
   NodeIdentity node = before.value();
   Status status = ReadAddress(options.listen, "--listen", node.listen);

@@ -5,6 +5,7 @@
 #include "cli/config/config_text.h"
 #include "cli/common/server.h"
 #include "cli/node/inert_copy.h"
+#include "cli/node/state_lock.h"
 #include "cluster/identity/copy_check.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/mark.h"
@@ -31,7 +32,7 @@ Status CheckIntent(const fs::path& data, const std::string& state, const DetachO
         .WithHint("Leave out --last-member.");
   }
   if (is_copy || options.force || options.last_member) {
-    return Status::Ok();
+    return has_state && !is_copy ? LockStateDirectory(state).status() : Status::Ok();
   }
   return WrongState(data.string() + (has_state ? " is" : " may be") +
                     " a member's own data directory")

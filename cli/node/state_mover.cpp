@@ -7,9 +7,9 @@
 #include <system_error>
 #include <utility>
 
-#include "base/storage/errors.h"
 #include "cli/config/config_text.h"
 #include "cli/common/console.h"
+#include "cli/node/state_lock.h"
 #include "cluster/identity/member.h"
 #include "base/storage/files.h"
 
@@ -85,14 +85,10 @@ Status StateMover::Open() {
   return Lock(from_);
 }
 
-// The server's own lock: it, and every process that it left behind, is gone.
 Status StateMover::Lock(const fs::path& state) {
-  auto lock = PosixFileSystem().Lock(state / identity::kLockFile);
+  auto lock = LockStateDirectory(state);
   if (!lock.ok()) {
-    return lock.status().sqlstate() == kErrInUse
-               ? WrongState("state directory " + state.string() + " is in use")
-                     .WithDetail("The server, or a process that it left behind, is still running.")
-               : lock.status();
+    return lock.status();
   }
   locks_.push_back(std::move(lock).value());
   return Status::Ok();

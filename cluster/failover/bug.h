@@ -73,6 +73,7 @@ enum class Bug {
   kForceBesideWriter,        // forces a promotion although the other primary answers
   kDeposedFollows,           // gives up its WAL without being reinstated
   kResumeUnasked,            // writes after an outage without the partner's answer
+  kLossNotKept,              // a rewind after accepted loss saves nothing
   // The lease's and the state machine's.
   kLeaseFromReply,    // counts from the answer
   kGrantAfterRevoke,  // grants whatever the log holds

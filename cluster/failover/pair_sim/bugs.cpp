@@ -17,6 +17,7 @@ constexpr pgquorum::sim::CoreDefect<Bug> kPolicyDefects[] = {
     {"force-beside-writer", Bug::kForceBesideWriter},
     {"deposed-follows", Bug::kDeposedFollows},
     {"resume-unasked", Bug::kResumeUnasked},
+    {"loss-not-kept", Bug::kLossNotKept},
 };
 #else
 constexpr std::span<const pgquorum::sim::CoreDefect<Bug> > kPolicyDefects;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "cluster/failover/accepted_loss.h"
 #include "cluster/failover/pair_orders.h"
 
 namespace pgquorum::failover::pair_sim {
@@ -66,10 +67,23 @@ void World::Write(Side& side, Server& primary) {
   }
   const std::size_t confirmed = side.Confirmed(primary);
   Promise(side.promised, primary.wal, confirmed);
+  if (confirmed > 0) {
+    side.acknowledged.insert(primary.wal[confirmed - 1].uid);
+  }
   primary.facts.list_confirmed = primary.facts.list_confirmed || confirmed >= side.promised.size();
   // A worker that restarts with an old state can open the gate again after a drain.
   if (random_.Chance(1, primary.facts.gate_open ? 2 : 8)) {
     primary.Append(primary.facts.history.timeline, random_);
+  }
+}
+
+void World::CheckRewind(Side& side, const Server& server, const Server& source, NodeId source_id) {
+  const bool kept = MustKeepWal(side.state, server.facts.history.timeline, source_id);
+  for (auto lost = std::ranges::mismatch(server.wal, source.wal).in1; lost != server.wal.end();
+       ++lost) {
+    if (side.acknowledged.erase(lost->uid) != 0 && !kept) {
+      Fail("R7: a rewind discards an acknowledged commit that no node has saved");
+    }
   }
 }
 
@@ -83,6 +97,7 @@ void World::StepServer(Side& side, Server& server) {
     const Server* source = rewind != nullptr ? SourceOf(side, server, rewind->source) : nullptr;
     if (source != nullptr && source->facts.pg == PgState::kPrimary) {
       coverage_.Hit(Point::kRewound, IsPartnerNode(rewind->source) ? 1 : 0);
+      CheckRewind(side, server, *source, rewind->source);
       server.wal = source->wal;
       return Stop(server, Soon(500));
     }

@@ -41,6 +41,7 @@ class World {
  private:
   struct Side : Site {
     Wal promised;  // what it has acknowledged or shown; its next primary must have it
+    std::set<uint64_t> acknowledged;  // by WalRecord::uid, until a rewind has saved it
     TimeNs deaf_until = 0;
   };
   struct Answer {
@@ -55,6 +56,7 @@ class World {
 
   void Tick();
   void RunUntil(TimeNs end);
+  void CheckRewind(Side& side, const Server& server, const Server& source, NodeId source_id);
   void StepServer(Side& side, Server& server);
   const Server* SourceOf(Side& side, const Server& server, NodeId node);
   void Stream(Side& side, Server& server);

@@ -3,7 +3,7 @@
 import subprocess
 
 from pgquorum_tap import main
-from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.cluster import bindir, pgquorum, run
 from pgquorum_tap.machine import AS_ACCOUNT, ROOT, Machine, append, as_account
 
 
@@ -57,5 +57,17 @@ def stopping_a_copy_leaves_the_original_running(_, node):
     assert node.sql("SELECT 1") == "1"
 
 
+def a_server_in_another_container_is_left_alone(test, node):
+    if not ROOT:
+        test.skip("a PID namespace needs root")
+    if not (node.data / "postmaster.pid").exists():
+        node.start()
+    for words in (("detach", "--force"), ("set-address", "--listen", f"127.0.0.2:{node.port}")):
+        said = run("unshare", "--pid", "--fork", "--mount-proc", bindir() / "pgquorum", "node", *words, "--data", node.data,
+                   check=False).stderr
+        assert "is in use" in said, said
+    assert (node.data / "pgquorum.member").exists()
+
+
 main(a_process_of_the_same_account_gets_no_signal, a_process_of_another_account_does_not_prevent_a_start,
-     stopping_a_copy_leaves_the_original_running, shared=stopped_node)
+     stopping_a_copy_leaves_the_original_running, a_server_in_another_container_is_left_alone, shared=stopped_node)
