@@ -16,6 +16,7 @@ extern "C" {
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "backup/archive/handover.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
+#include "cluster/failover/accepted_loss.h"
 #include "cluster/failover/key_records.h"
 #include "cluster/failover/partner_status.h"
 #include "cluster/identity/repair_failure.h"
@@ -353,7 +354,7 @@ Status LocalServer::Repair(identity::Intent::Kind kind, NodeId source, Epoch epo
   intent.epoch_generation = epoch.generation;
   intent.epoch_number = epoch.number;
   intent.reason = facts_.detail;
-  intent.keep_wal = true;  // also in quorum mode: the other copies may have been damaged
+  intent.keep_wal = failover::MustKeepWal(cluster, facts_.history.timeline, source);
   intent.attempts = given_up ? identity::kMaxRecloneAttempts - 1 : facts_.repair_attempts;
   intent.last_error = repair_error_;  // for want of room the next copy is made otherwise
   Status saved = identity::Save(paths_.state_directory + "/" + identity::kIntentFile, intent);

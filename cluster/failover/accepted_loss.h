@@ -1,4 +1,4 @@
-// Whether a rewind may discard acknowledged commits, and so has to save the WAL first.
+// Whether a rewind may discard acknowledged commits, whose WAL no routine rewind may then evict.
 #pragma once
 
 #include "cluster/failover/cluster_state.h"

@@ -23,6 +23,7 @@ using failover::Lsn;
 
 constexpr std::size_t kMaxListedCommits = 1'000'000;
 constexpr std::size_t kKeptRewinds = 3;
+constexpr char kRoutineFile[] = "routine";
 constexpr uint64_t kMaxKeptBytes = uint64_t{1} << 30;
 
 using Segments = std::map<fs::path, archive::WalFile>;
@@ -55,11 +56,13 @@ std::map<Lsn, std::string> FindCommits(const RepairPaths& paths, const Segments&
   return commits;
 }
 
-Status RemoveOldRewinds(const fs::path& root) {
+// Of one kind, so that routine rewinds do not evict the only copy of acknowledged commits.
+Status RemoveOldRewinds(const fs::path& root, bool routine) {
   const Result<std::vector<std::string>> names = ListDirectory(root);
   std::set<uint64_t> epochs;
   for (const std::string& name : names.ok() ? names.value() : std::vector<std::string>()) {
-    if (const std::optional<uint64_t> epoch = backup::ParseUnsigned(name)) {
+    const std::optional<uint64_t> epoch = backup::ParseUnsigned(name);
+    if (epoch && identity::FileExists(root / name / kRoutineFile) == routine) {
       epochs.insert(*epoch);
     }
   }
@@ -92,10 +95,10 @@ Status CopySegments(const Segments& segments, uint64_t segment_size, const fs::p
 
 }  // namespace
 
-Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork,
+Status KeepAbandonedWal(const RepairPaths& paths, const identity::Intent& intent, uint64_t fork,
                         const OnLine& log) {
   const fs::path root = fs::path(paths.state_directory) / "abandoned";
-  const fs::path directory = root / std::to_string(epoch);
+  const fs::path directory = root / std::to_string(intent.epoch_number);
   const fs::path wal = fs::path(paths.data_directory) / kWalDirectory;
   const Result<std::vector<std::string>> names = ListDirectory(wal);
   if (!names.ok() || identity::FileExists(directory / "commits")) {
@@ -127,8 +130,11 @@ Status KeepAbandonedWal(const RepairPaths& paths, uint64_t epoch, uint64_t fork,
   std::erase_if(segments, [end](const auto& segment) { return segment.second.start > end; });
   Status status = identity::MakeDirectory(root);
   status = status.ok() ? identity::MakeDirectory(directory) : status;
+  const bool routine = !intent.keep_wal;
+  status =
+      status.ok() && routine ? identity::WriteFileDurably(directory / kRoutineFile, "") : status;
   status = status.ok() ? identity::WriteFileDurably(directory / "commits", list) : status;
-  status = status.ok() ? RemoveOldRewinds(root) : status;
+  status = status.ok() ? RemoveOldRewinds(root, routine) : status;
   return status.ok() ? CopySegments(segments, paths.wal_segment_size, directory) : status;
 }
 

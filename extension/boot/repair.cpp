@@ -140,13 +140,12 @@ std::string RewindError(const ProgramResult& run) {
 
 Repair RunRewind(const RepairPaths& paths, Intent intent, void (*log)(const char*)) {
   const bool was_touched = std::exchange(intent.touched, true);
-  intent.keep_wal = intent.keep_wal && !was_touched;  // pg_wal may hold the source's WAL by now
   Status status = identity::Save(IntentFile(paths), intent);
   if (!status.ok()) {
     return Failed(paths, intent, was_touched ? RepairResult::kUnfinished : RepairResult::kUntouched,
                   status.message());
   }
-  const RewindRun run = Rewind(paths, intent, SourceOf(intent), log);
+  const RewindRun run = Rewind(paths, intent, was_touched, SourceOf(intent), log);
   bool untouched = !was_touched && run.untouched;
   if (run.program.success || untouched) {
     // It is still there when nothing had to be rewound.

@@ -197,7 +197,7 @@ bool RewindLeftTargetUntouched(const std::string& output) {
          (IsTransientFailure(output) || std::any_of(kSigns.begin(), kSigns.end(), says));
 }
 
-RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
+RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent, bool was_touched,
                  const std::string& source, const OnLine& log) {
   // Crash recovery ends in a record that the primary never wrote, so the source is tried first.
   ProgramResult probe = Probe(paths, source);
@@ -223,9 +223,9 @@ RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
     probe = Probe(paths, source);
   }
   const std::optional<uint64_t> fork = LeadingLsn(TextAfter(probe.output, kDiverged));
-  if (intent.keep_wal && fork) {
+  if (fork && !was_touched) {  // otherwise pg_wal may hold the source's WAL by now
     // Most such commits were never acknowledged, so a failure does not keep the node out.
-    const Status kept = KeepAbandonedWal(paths, intent.epoch_number, *fork, log);
+    const Status kept = KeepAbandonedWal(paths, intent, *fork, log);
     if (!kept.ok() && log != nullptr) {
       log(("the abandoned WAL is not kept in full: " + kept.message()).c_str());
     }

@@ -18,8 +18,8 @@ struct RewindRun {
   bool untouched = false;  // it failed, and the data directory is as it was
 };
 
-// The intent must be durably touched before.
-RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent,
+// The intent must be durably touched before. `was_touched`: by an earlier attempt.
+RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent, bool was_touched,
                  const std::string& source, const OnLine& log);
 
 // Removes the backup_label that keeps other servers out during a rewind, once the directory is

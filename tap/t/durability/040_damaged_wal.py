@@ -5,6 +5,7 @@ import pathlib
 import psycopg2
 
 from pgquorum_tap import main, wait_for
+from pgquorum_tap.machine import append
 from pgquorum_tap.operating import await_rows
 
 ROWS = 30
@@ -62,8 +63,12 @@ def a_flipped_bit_is_not_the_end_of_the_wal(_, cluster):
 def other_damage_loses_commits_but_not_in_silence(_, cluster):
     primary, _ = lose_the_primary_and_damage_the_other_copy(cluster, lambda sound: bytes(byte ^ 0x5A for byte in sound))
     cluster.await_primary(other_than=primary)
+    accepted_losses = [cluster.nodes[primary].state / "abandoned" / str(epoch) for epoch in (101, 102, 103)]
+    for directory in accepted_losses:
+        append(directory / "commits", "")
     cluster.start(primary)
     cluster.await_healthy()
+    assert all(directory.exists() for directory in accepted_losses)
     lost = ROWS - cluster.value(COUNT)
     assert lost > 0
     ((listed, directory),) = cluster.sql("SELECT count(*), wal_directory FROM system.lost_transactions GROUP BY 2", node=primary)
