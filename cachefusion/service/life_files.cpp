@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/storage/errors.h"
+#include "cachefusion/storage/damage.h"
 #include "cachefusion/storage/redo_hold.h"
 #include "cachefusion/storage/repair.h"
 
@@ -48,6 +49,11 @@ Status BeginLife(Storage& storage, const StorageFiles& files, uint64_t storage_i
   Result<ControlState> control = ReadControl(files.fs, files.directory, self.instance);
   Status status = control.status();
   if (!status.ok() && status.sqlstate() == kErrFileMissing) {
+    // Rows may name the numbers in its transaction table, and nothing says how many there are.
+    const std::string table = SegmentFileName(self.instance.value(), 0);
+    if (files.fs.Open(JoinPath(files.directory, table), OpenMode::kRead).ok()) {
+      return DamagedFile(ControlName(self.instance), "is missing");
+    }
     ControlState first;
     first.storage_id = storage_id;
     control = first;

@@ -171,6 +171,23 @@ Status StorageBackup::Finish(const StorageIdentity& identity) {
     }
   }
   Release();
+  // A storage that was a cluster's has the transaction tables of other instances. If it becomes one
+  // again, they must not give the same numbers.
+  for (uint8_t number = 1; number <= kMaxInstances; ++number) {
+    const InstanceId other(number);
+    Result<ControlState> control = ReadControl(fs_, from_, other);
+    if (other == instance_ || control.status().sqlstate() == kErrFileMissing) {
+      continue;
+    }
+    if (!control.ok()) {
+      return control.status();
+    }
+    control.value().storage_id = storage_id_;
+    control.value().known = {};  // that was said of the original's files
+    if (Status written = ReplaceControl(fs_, to_, other, control.value()); !written.ok()) {
+      return written;
+    }
+  }
   begin_.known = {RedoAddress(end_)};
   return CreateStorage(fs_, to_, identity, instance_, begin_);
 }

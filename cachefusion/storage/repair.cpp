@@ -76,9 +76,9 @@ Status CheckInstanceFiles(FileSystem& fs, const std::string& directory) {
   };
   for (uint8_t number = 1; number <= kMaxInstances; ++number) {
     const InstanceId instance(number);
-    // An instance makes its control file before the others.
-    if (!exists(ControlName(instance)) && !exists(DoubleWriteName(instance)) &&
-        !exists(SegmentFileName(number, 0))) {
+    // An instance makes its control file before the others. Its transaction table alone proves
+    // nothing: a standalone server's backup of a release before 0.4.0 has only that.
+    if (!exists(ControlName(instance)) && !exists(DoubleWriteName(instance))) {
       continue;
     }
     const Result<ControlState> control = ReadControl(fs, directory, instance);

@@ -109,6 +109,25 @@ void ExpectCopy(World& world, const Content& expected) {
   }
 }
 
+TEST(Backup, HasTheControlFilesOfFormerInstances) {
+  World world(1);
+  const InstanceId former(2);
+  ControlState control;
+  control.next_transaction = 77;
+  ASSERT_TRUE(ReplaceControl(world.fs, kDir, former, control).ok());
+  ASSERT_TRUE(world.fs.Open(JoinPath(kDir, SegmentFileName(2, 0)), OpenMode::kCreate).ok());
+  StorageBackup backup = Backup(world);
+  ASSERT_TRUE(Make(
+                  backup, [] {}, [] {})
+                  .ok());
+  EXPECT_EQ(ReadControl(world.fs, kCopy, former).value().next_transaction, 77U);
+
+  // Release 0.3.0 left them out.
+  ASSERT_TRUE(world.fs.Remove(JoinPath(kCopy, ControlName(former))).ok());
+  ASSERT_TRUE(world.fs.Open(JoinPath(kCopy, SegmentFileName(2, 0)), OpenMode::kOpenOrCreate).ok());
+  ExpectCopy(world, world.content);
+}
+
 TEST(Backup, IsTheStateAtTheCut) {
   for (uint64_t seed = 1; seed <= 100; ++seed) {
     SCOPED_TRACE(seed);
