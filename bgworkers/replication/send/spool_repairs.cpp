@@ -59,7 +59,8 @@ XLogRecPtr IfPeerLacks(XLogRecPtr position) {
   PeerPosition peers[kMaxPeers];  // NOLINT(modernize-avoid-c-arrays)
   const int count = PeerPositions(peers);
   const bool lacks = std::any_of(peers, peers + count, [&](const PeerPosition& peer) {
-    return std::max(peer.since, peer.applied) < position;
+    // A slot that is still being made has applied nothing, not even kNothingApplied.
+    return peer.applied != 0 && std::max(peer.since, peer.applied) < position;
   });
   return lacks ? position : 0;
 }
