@@ -82,11 +82,13 @@ AclMode GrantedPrivileges(Oid relation, Oid user, AclMode wanted) {
   return granted;
 }
 
-// The policies of a table that has row-level security decide what a reader sees.
+// The policies of a table that has row-level security decide what a reader sees. Before the update
+// to 0.3.0, pg_dump reads folded_site, which has no secret.
 bool IsReadableByAllData(Oid relation, Oid user) {
   const Oid monitor = get_role_oid("pgquorum_monitor", true);
   return (OidIsValid(monitor) && GrantedPrivileges(relation, monitor, ACL_SELECT) != 0) ||
-         check_enable_rls(relation, user, true) == RLS_ENABLED;
+         check_enable_rls(relation, user, true) == RLS_ENABLED ||
+         strcmp(get_rel_name(relation), "folded_site") == 0;
 }
 
 // Whether the user has one of these privileges on one of our relations only by a predefined role.

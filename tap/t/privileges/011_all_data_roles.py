@@ -103,6 +103,9 @@ def dumps_and_restores_work(test, sites):
         run(bindir() / "pg_dump", "-Fc", "-f", dump, "-d", f"{url.format('source')}&user={role}")
         run(bindir() / "pg_restore", "--no-comments", "-e", "-d", f"{url.format(role)}&user=own", dump)
         assert Session(sites, "node1", user="own", dbname=role)("TABLE notes") == [(1,)]
+    sites.at("node1", "CREATE DATABASE old")
+    AdminSession(sites, "node1", dbname="old")("DROP EXTENSION IF EXISTS pgquorum; CREATE EXTENSION pgquorum VERSION '0.2.0'")
+    run(bindir() / "pg_dump", "-f", dump, "-d", f"{url.format('old')}&user=report")
     run(bindir() / "pg_dump", "-f", dump, "-d", sites.node_url("node2", "everything"))
     assert f"{SECRET} at node" in dump.read_text()
 
