@@ -13,6 +13,7 @@ CALLS = """SELECT system.damaged_blocks('t'); SELECT system.repair_block('t', 0)
            SELECT system.execute('ALTER SYSTEM PREPARE FOR FAILOVER TO ''node2''');
            SELECT system.set_parameter('work_mem', '5MB'); SELECT system.reset_parameter('work_mem');
            SELECT system.force_failover(dry_run => true); SELECT system.remove_node('node3', dry_run => true);
+           SELECT system.failover(dry_run => true); SELECT system.restart_node('node3', dry_run => true);
            SELECT system.grant_replication('streamer'); SELECT * FROM system.fusion_check();
            BEGIN; SELECT pg_catalog.pg_advisory_xact_lock(1); SELECT system.set_advisory_lock_value(1, 'a');
            SELECT system.advisory_lock_value(1); COMMIT"""
