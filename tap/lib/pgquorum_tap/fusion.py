@@ -10,6 +10,12 @@ from .cluster import children
 from .waiting import wait_for
 
 
+def closed_to_older_releases(storage):
+    """Whether a control sector has the version of the all-visible map."""
+    controls = [path.read_bytes() for path in storage.glob("control-*")]
+    return any(slots[at + 8] == 6 for slots in controls for at in (0, len(slots) // 2))
+
+
 class FusionServer(StockCluster):
     """`settings` may be of the server or of pgquorum. Standbys get the same storage."""
 

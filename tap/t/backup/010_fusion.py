@@ -10,6 +10,7 @@ import psycopg2
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, query_copy
 from pgquorum_tap.cluster import NOT_YET, pgquorum
+from pgquorum_tap.fusion import closed_to_older_releases
 from pgquorum_tap.index_methods import SCHEMA, changes, compare_searches, create_indexes
 from pgquorum_tap.instances import Instances
 from pgquorum_tap.operating import await_rows
@@ -30,12 +31,6 @@ class BackedUpInstances(BackedUp, Instances):
         self.sql("SELECT system.create_restore_point(%s)", (name,))
         self.archive_all()
         return f"name:{name}"
-
-
-def closed_to_older_releases(storage):
-    """Whether a control sector has the version of the all-visible map."""
-    controls = [path.read_bytes() for path in storage.glob("control-*")]
-    return any(slots[at + 8] == 6 for slots in controls for at in (0, len(slots) // 2))
 
 
 def a_restore_point_is_exact_and_becomes_a_cluster(test):

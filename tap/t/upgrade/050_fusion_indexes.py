@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """GIN, GiST, hash and BRIN indexes and the all-visible map of a fusion table, as a release wrote them."""
 from pgquorum_tap import main
+from pgquorum_tap.fusion import closed_to_older_releases
 from pgquorum_tap.index_methods import SCHEMA, changes, compare_searches, create_indexes
 from pgquorum_tap.upgrade import UpgradableFusionServer
 
@@ -16,7 +17,7 @@ def the_indexes_answer_as_a_heap_table_does(test):
     change(server, 1, 1500)
     create_indexes(server)
     server.sql("VACUUM ANALYZE item")
-    assert server.value("SELECT relallvisible FROM pg_class WHERE oid = 'item'::regclass") > 0
+    assert closed_to_older_releases(server.storage)
     server.stop("node1")  # so far in the data files, from here on only in the redo
     server.start("node1")
     change(server, 1501, 2500)
