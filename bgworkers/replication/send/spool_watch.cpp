@@ -22,7 +22,7 @@ struct SpoolWatch {
   int decoder = 0;    // under which it was last found so
   Stopwatch since;    // under that one
   int restarted = 0;  // the decoder that was ended for it
-  std::array<char, 2 * MAXPGPATH> stall{};
+  std::array<char, std::size_t{2} * MAXPGPATH> stall{};
 };
 SpoolWatch g_watch;
 
