@@ -189,7 +189,7 @@ TEST(Doctor, AMissingFactLeavesItsChecksUnchecked) {
   facts.members = Exemplary().members;
   facts.servers = Exemplary().servers;
   const auto objections = Objections(facts);
-  EXPECT_EQ(objections.size(), 25U);
+  EXPECT_EQ(objections.size(), 26U);
   for (const auto& [check, level] : objections) {
     EXPECT_EQ(level, Level::kUnchecked) << check;
   }
