@@ -25,6 +25,12 @@ Status IoError(const std::string& path) {
   return Status::Error(kErrIo, "injected error on \"" + path + "\"");
 }
 
+Status ErrorOf(MemoryFault fault, const std::string& path) {
+  return fault == MemoryFault::kNoSpace
+             ? Status::Error(kErrDiskFull, "could not write \"" + path + "\": no space left")
+             : IoError(path);
+}
+
 }  // namespace
 
 class MemoryFile : public File {
@@ -130,9 +136,8 @@ Status MemoryFileSystem::WriteTo(Inode& inode, uint64_t generation, uint64_t off
   if (fault.value()) {
     switch (*fault.value()) {
       case MemoryFault::kNoSpace:
-        return Status::Error(kErrDiskFull, "could not write \"" + path + "\": no space left");
       case MemoryFault::kIoError:
-        return IoError(path);
+        return ErrorOf(*fault.value(), path);
       case MemoryFault::kCrash:
         break;  // all of it may or may not survive
       case MemoryFault::kShortWrite:
@@ -159,7 +164,7 @@ Status MemoryFileSystem::Sync(Inode& inode, uint64_t generation, const std::stri
     if (*fault.value() != MemoryFault::kCrash) {
       inode.unsynced.clear();
     }
-    return IoError(path);
+    return ErrorOf(*fault.value(), path);
   }
   if (lose_syncs_) {
     return Status::Ok();
@@ -180,7 +185,7 @@ Result<std::unique_ptr<File>> MemoryFileSystem::Open(const std::string& path, Op
   if (mode == OpenMode::kCreate || (mode == OpenMode::kOpenOrCreate && found == names_.end())) {
     Result<std::optional<MemoryFault>> fault = Count(path);
     if (!fault.ok() || fault.value()) {
-      return IoError(path);
+      return fault.ok() ? ErrorOf(*fault.value(), path) : fault.status();
     }
     Change({"", path, std::make_shared<Inode>()}, path);
     found = names_.find(path);
@@ -203,7 +208,7 @@ Status MemoryFileSystem::Rename(const std::string& from, const std::string& to) 
   }
   bool crash = fault.value() == MemoryFault::kCrash;
   if (fault.value() && !crash) {
-    return IoError(from);
+    return ErrorOf(*fault.value(), from);
   }
   auto found = names_.find(from);
   if (found == names_.end()) {
@@ -237,7 +242,7 @@ Status MemoryFileSystem::SyncDirectory(const std::string& directory) {
     return fault.status();
   }
   if (fault.value()) {
-    return IoError(directory);
+    return ErrorOf(*fault.value(), directory);
   }
   if (lose_syncs_) {
     return Status::Ok();

@@ -26,7 +26,7 @@ namespace pgquorum {
 enum class MemoryFault : uint8_t {
   kCrash = 0,       // this operation is done in part, it and all later ones report an error
   kIoError = 1,     // a write does nothing, a sync loses what it should have saved
-  kNoSpace = 2,     // a write does nothing
+  kNoSpace = 2,     // the same, reported as a full disk
   kShortWrite = 3,  // the first half is written, then EIO
 };
 
