@@ -74,6 +74,7 @@ CREATE TABLE pgquorum_internal.spool_repair (
   problem text NOT NULL,
   lost_lsn pg_lsn
 );
+ALTER TABLE pgquorum_internal.spool_repair REPLICA IDENTITY FULL;
 
 CREATE VIEW system.replication_spool_repairs AS
 SELECT detected_at, site_id, file, problem, lost_lsn FROM pgquorum_internal.spool_repair;
