@@ -212,6 +212,9 @@ Status LogStore::Flush() {
     // Only now there is a log that must not disappear, and nobody relies on it yet.
     status = directory_.NoteLogCreated();
   }
+  if (status.ok()) {
+    status = directory_.NoteNewestSegment(index_.segments().back().sequence);
+  }
   if (!status.ok()) {
     return status;
   }

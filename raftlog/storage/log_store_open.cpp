@@ -22,6 +22,20 @@ Status Unreadable(Index index) {
                                         " of the Raft log cannot be read back");
 }
 
+// Without its newest segment a log looks whole, and nothing tells which terms and votes are lost.
+Status CheckHasNewestSegment(LogImage& image, const StateDirectory& directory) {
+  const bool in_chain = image.damage.empty() && !image.index.segments().empty();
+  const uint64_t found = in_chain ? image.index.segments().back().sequence : image.last_sequence;
+  if (found >= directory.newest_segment()) {
+    return Status::Ok();
+  }
+  return Status::Error(kErrDamaged,
+                       "Raft log segment \"" +
+                           JoinPath(directory.path(), SegmentName(directory.newest_segment())) +
+                           "\" has disappeared or is unreadable")
+      .WithHint("Remove this node from the cluster and let it join again under a new id.");
+}
+
 }  // namespace
 
 Status LogStore::Recover() {
@@ -31,6 +45,9 @@ Status LogStore::Recover() {
       RecoverLog(fs, directory_.path(), identity.cluster_id, identity.node, options_.segment_bytes);
   if (!image.ok()) {
     return image.status();
+  }
+  if (Status whole = CheckHasNewestSegment(image.value(), directory_); !whole.ok()) {
+    return whole;
   }
   Result<std::unique_ptr<SegmentPool>> pool = SegmentPool::Open(
       fs, directory_.path(), options_.segment_bytes, options_.spare_segments, options_.mode());

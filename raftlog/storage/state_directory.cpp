@@ -16,6 +16,7 @@ namespace {
 
 constexpr const char* kLockName = "lock";
 constexpr const char* kIdentityName = "identity";
+constexpr std::string_view kNewestPrefix = "newest-";
 constexpr uint64_t kMaxIdentityBytes = 4096;
 constexpr const char* kJoinAgainHint =
     "Remove this node from the cluster and let it join again under a new id.";
@@ -104,6 +105,12 @@ Status StateDirectory::Check(bool adopt_moved) {
   }
   bool has_log = std::any_of(names.value().begin(), names.value().end(),
                              [](const auto& name) { return ParseSegmentName(name).has_value(); });
+  for (const std::string& name : names.value()) {
+    if (has_log && name.starts_with(kNewestPrefix)) {
+      newest_segment_ = std::max(newest_segment_,
+                                 ParseSegmentName(name.substr(kNewestPrefix.size())).value_or(0));
+    }
+  }
   if (!bytes.ok()) {
     if (has_log) {
       return Status::Error(kErrDamaged, "\"" + path_ + "\" holds a Raft log but no identity file")
@@ -144,6 +151,22 @@ Status StateDirectory::NoteLogCreated() {
   }
   log_created_ = true;
   return WriteIdentity();
+}
+
+// Not synced: a name that lags only misses a loss, and the segment's own name is durable already.
+Status StateDirectory::NoteNewestSegment(uint64_t sequence) {
+  if (sequence <= std::max<uint64_t>(newest_segment_, 1)) {
+    return Status::Ok();
+  }
+  const auto path = [this](uint64_t segment) {
+    return JoinPath(path_, std::string(kNewestPrefix) + SegmentName(segment));
+  };
+  const uint64_t former = std::exchange(newest_segment_, sequence);
+  const Status renamed =
+      former == 0 ? Status::Error(kErrFileMissing, "") : fs_.Rename(path(former), path(sequence));
+  return renamed.sqlstate() == kErrFileMissing
+             ? fs_.Open(path(sequence), OpenMode::kCreate).status()
+             : renamed;
 }
 
 Status StateDirectory::WriteIdentity() {

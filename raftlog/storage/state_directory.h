@@ -4,6 +4,8 @@
 //   identity   cluster, node, and the number of the directory itself
 //   log-*      segments        spare-*  files made ahead for them
 //   snapshot-* published snapshots
+//   newest-*   empty; its name has that of the newest segment, whose loss would else look like the
+//   end
 //
 // A node that forgets its vote can elect two leaders in one term. So a directory is refused when it
 // belongs to another cluster or node; when it was copied (its own number is not the recorded one: a
@@ -49,6 +51,9 @@ class StateDirectory {
   // A log has existed here: from now on its absence is damage.
   bool log_created() const { return log_created_; }
   Status NoteLogCreated();
+  // The newest segment that is known to have held a durable write; 0: unknown, or the first.
+  uint64_t newest_segment() const { return newest_segment_; }
+  Status NoteNewestSegment(uint64_t sequence);
 
  private:
   StateDirectory(FileSystem& fs, std::string path, const DirectoryIdentity& identity,
@@ -64,6 +69,7 @@ class StateDirectory {
   std::unique_ptr<FileLock> lock_;
   uint64_t directory_number_ = 0;
   bool log_created_ = false;
+  uint64_t newest_segment_ = 0;
 };
 
 }  // namespace pgquorum::raft
