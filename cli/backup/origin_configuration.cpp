@@ -5,6 +5,7 @@
 #include <set>
 
 #include "backup/text.h"
+#include "base/storage/checked_file.h"
 #include "cli/common/console.h"
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
@@ -130,7 +131,8 @@ Status InheritConfiguration(const fs::path& data, const fs::path& state, const s
     Warn("the new cluster does not take these over from its origin: " +
          JoinWords(restored.left_out, ", "));
   }
-  return WriteFile(state / upgrade::kInheritedFile, restored.former.Snapshot());
+  return WriteFile(state / upgrade::kInheritedFile,
+                   identity::WithChecksum(restored.former.Snapshot()));
 }
 
 Status NoteEncryptedBackups(const fs::path& data) {

@@ -1,4 +1,5 @@
 // pgquorum dr init: makes this machine the first node of another cluster's standby cluster.
+#include "base/storage/checked_file.h"
 #include "cli/setup/cluster_join.h"
 #include "cli/common/console.h"
 #include "cli/setup/join_source.h"
@@ -46,7 +47,9 @@ Status CopyPrimary(SetupPlan& plan, const failover::PartnerStatus& source, UndoL
                                {node.addresses.listen_host, node.addresses.listen_port},
                                {}};
   plan.node.system_identifier = source.system_identifier;
-  Status status = identity::WriteFileDurably(plan.state / identity::kPairingFile, Encode(source));
+  plan.node.founds_standby_cluster = true;
+  Status status = identity::WriteFileDurably(plan.state / identity::kPairingFile,
+                                             identity::WithChecksum(Encode(source)));
   if (status.ok()) {
     const std::string pki = plan.state / identity::kPkiDirectory;
     status = transport::WriteTrustAnchors(identity::TrustAnchorPath(pki, primary.name), node.keys);

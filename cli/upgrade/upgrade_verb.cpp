@@ -1,5 +1,6 @@
 // pgquorum cluster upgrade: takes this machine's node to another major version of PostgreSQL
 // (docs/design/0054).
+#include "base/storage/checked_file.h"
 #include "cli/backup/origin_configuration.h"
 #include "cli/setup/cluster_join.h"
 #include "cli/grammar/commands.h"
@@ -125,8 +126,9 @@ Status NodeUpgrade::Prepare(const failover::ClusterState& cluster) {
   status = status.ok() ? CheckShardGroupsUpgraded(old_.node.data, version_, dry_run()) : status;
   status = status.ok() ? CreateDirectories(plan_, undo_) : status;
   status = status.ok() ? CreatePki() : status;
-  status =
-      status.ok() ? WriteFile(plan_.state / upgrade::kInheritedFile, cluster.Snapshot()) : status;
+  status = status.ok() ? WriteFile(plan_.state / upgrade::kInheritedFile,
+                                   identity::WithChecksum(cluster.Snapshot()))
+                       : status;
   status = status.ok() ? CreateUpgradeTarget(old_, plan_, version_) : status;
   const Result<ServerDirectory> target =
       status.ok() ? CarrySettings(old_, files_, plan_, undo_) : status;

@@ -143,6 +143,9 @@ std::string NodeIdentity::Format() const {
   }
   record.Set("join_addresses", addresses);
   record.Set("kind", witness ? "witness" : "data");
+  if (founds_standby_cluster) {
+    record.Set("founds", "standby cluster");
+  }
   return record.Format();
 }
 
@@ -172,6 +175,7 @@ Result<NodeIdentity> NodeIdentity::Parse(std::string_view text) {
   }
   std::string kind = record.value().GetOr("kind", "data");
   identity.witness = kind == "witness";
+  identity.founds_standby_cluster = record.value().GetOr("founds", "") == "standby cluster";
   fields.Require(identity.witness || kind == "data", "kind is neither data nor witness");
   fields.Require(IsClusterName(identity.cluster_name), "cluster_name is not a valid name");
   fields.Require(IsNodeName(identity.node_name), "node_name is not a valid name");

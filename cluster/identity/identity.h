@@ -85,6 +85,8 @@ struct NodeIdentity {
   // It votes and holds none of the cluster's data: its server is its own, empty one, and
   // system_identifier is that server's.
   bool witness = false;
+  // Its data is a copy of another cluster's, so the cluster that it founds must not write.
+  bool founds_standby_cluster = false;
   bool operator==(const NodeIdentity&) const = default;
 
   std::string Format() const;

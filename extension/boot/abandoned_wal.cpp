@@ -8,6 +8,7 @@
 #include "backup/archive/wal_file.h"
 #include "backup/text.h"
 #include "backup/wal_events.h"
+#include "base/storage/checked_file.h"
 #include "base/storage/files.h"
 #include "base/utc_time.h"
 #include "extension/boot/clone_spaces.h"
@@ -23,6 +24,8 @@ using failover::Lsn;
 
 constexpr std::size_t kMaxListedCommits = 1'000'000;
 constexpr std::size_t kKeptRewinds = 3;
+constexpr char kCommitsFile[] = "commits";
+constexpr std::size_t kMaxListBytes = std::size_t{128} << 20;
 constexpr char kRoutineFile[] = "routine";
 constexpr uint64_t kMaxKeptBytes = uint64_t{1} << 30;
 
@@ -101,7 +104,7 @@ Status KeepAbandonedWal(const RepairPaths& paths, const identity::Intent& intent
   const fs::path directory = root / std::to_string(intent.epoch_number);
   const fs::path wal = fs::path(paths.data_directory) / kWalDirectory;
   const Result<std::vector<std::string>> names = ListDirectory(wal);
-  if (!names.ok() || identity::FileExists(directory / "commits")) {
+  if (!names.ok() || identity::FileExists(directory / kCommitsFile)) {
     return names.status();
   }
   Segments segments;
@@ -133,9 +136,29 @@ Status KeepAbandonedWal(const RepairPaths& paths, const identity::Intent& intent
   const bool routine = !intent.keep_wal;
   status =
       status.ok() && routine ? identity::WriteFileDurably(directory / kRoutineFile, "") : status;
-  status = status.ok() ? identity::WriteFileDurably(directory / "commits", list) : status;
+  status = status.ok()
+               ? identity::WriteFileDurably(directory / kCommitsFile, identity::WithChecksum(list))
+               : status;
   status = status.ok() ? RemoveOldRewinds(root, routine) : status;
   return status.ok() ? CopySegments(segments, paths.wal_segment_size, directory) : status;
+}
+
+Result<std::string> ReadAbandonedCommits(const std::string& directory) {
+  const Result<std::string> list =
+      identity::ReadCheckedFile(directory + "/" + kCommitsFile, kMaxListBytes);
+  if (list.ok()) {
+    return list;
+  }
+  // The list is written before the segments, so without any it was never there.
+  const Result<std::vector<std::string>> names = ListDirectory(directory);
+  const auto is_segment = [](const std::string& name) { return name.starts_with('0'); };
+  if (list.status().sqlstate() == "58P01" &&
+      (!names.ok() || std::ranges::none_of(names.value(), is_segment))) {
+    return std::string();
+  }
+  return Status(list.status())
+      .WithHint("pg_waldump lists the commits from the WAL in \"" + directory +
+                "\". Then move that directory out of the state directory.");
 }
 
 }  // namespace pgquorum::boot

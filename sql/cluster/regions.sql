@@ -70,6 +70,11 @@ COMMENT ON VIEW system.dr_objectives IS 'measured recovery times (rto) and the r
 COMMENT ON COLUMN system.dr_objectives.scenario IS 'node, region, cluster, restore or archive';
 COMMENT ON COLUMN system.dr_objectives.status IS 'met, missed (above the target), violated (above the maximum), overdue or unknown';
 
+CREATE FUNCTION pgquorum_internal.abandoned_commits(directory text) RETURNS text
+LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_abandoned_commits';
+COMMENT ON FUNCTION pgquorum_internal.abandoned_commits(text) IS 'the list of commits that one rewind has left, if its checksum is right';
+REVOKE ALL ON FUNCTION pgquorum_internal.abandoned_commits(text) FROM PUBLIC;
+
 -- extension/boot/abandoned_wal.h describes the files.
 CREATE FUNCTION pgquorum_internal.lost_transactions(
   OUT epoch bigint, OUT xid xid, OUT lsn pg_lsn, OUT committed_at timestamptz, OUT wal_directory text)
@@ -77,7 +82,7 @@ RETURNS SETOF record LANGUAGE sql VOLATILE PARALLEL RESTRICTED SECURITY DEFINER 
   SELECT entry::bigint, field[1]::xid, field[2]::pg_lsn, field[3]::timestamptz, root || entry
   FROM (SELECT nullif(state_directory, '') || '/abandoned/' AS root FROM pgquorum_internal.node()) node,
        pg_ls_dir(root, true, false) entry,
-       regexp_matches(pg_read_file(root || entry || '/commits', 0, 1 << 26, true), '^([^ ]+) ([^ ]+) (.+)$', 'gn') field
+       regexp_matches(pgquorum_internal.abandoned_commits(root || entry), '^([^ ]+) ([^ ]+) (.+)$', 'gn') field
   WHERE entry ~ '^[0-9]+$'
 $$;
 COMMENT ON FUNCTION pgquorum_internal.lost_transactions() IS 'rows of system.lost_transactions';

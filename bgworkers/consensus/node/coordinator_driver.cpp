@@ -1,5 +1,6 @@
 #include "pgcommon/pg.h"
 
+#include "base/storage/checked_file.h"
 #include "base/storage/files.h"
 #include "bgworkers/consensus/node/coordinator_driver.h"
 #include "cluster/failover/failover_lag.h"
@@ -88,14 +89,16 @@ void CoordinatorDriver::Bootstrap() {
   create.timeline = server_.facts().history.timeline;
   bootstrap_proposed_ = true;
   const std::string pairing = node_.options().state_directory + "/" + identity::kPairingFile;
-  if (!identity::FileExists(pairing)) {
+  if (!me.founds_standby_cluster && !identity::FileExists(pairing)) {
     return Propose(create);
   }
-  const Result<std::string> bytes = identity::ReadFile(pairing);
+  const Result<std::string> bytes = identity::ReadCheckedFile(pairing);
   const auto source = bytes.ok() ? failover::DecodePartnerStatus(bytes.value()) : bytes.status();
   if (!source.ok() || !source.value().cluster) {
-    node_.Fail(Status::Error("XX001", "could not read \"" + pairing + "\"")
-                   .WithDetail(source.status().message()));
+    node_.Fail(
+        Status::Error("XX001", "could not read \"" + pairing + "\"")
+            .WithDetail(source.status().message())
+            .WithHint("Remove this node's directories, and create the standby cluster again."));
     return;
   }
   Propose(failover::CreateStandbyCluster{create, *source.value().cluster});

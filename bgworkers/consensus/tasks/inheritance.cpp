@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "base/storage/checked_file.h"
 #include "bgworkers/consensus/task.h"
 
 namespace pgquorum::consensus {
@@ -57,9 +58,15 @@ class InheritanceTask : public Task {
   static constexpr failover::TimeNs kRetry = 500 * failover::kMs;
 
   Result<failover::ClusterState> Load() const {
-    const Result<std::string> bytes =
-        identity::ReadFile(directory_ + upgrade::kInheritedFile, upgrade::kMaxSnapshotBytes);
-    return bytes.ok() ? failover::ClusterState::Restore(bytes.value()) : bytes.status();
+    const std::string path = directory_ + upgrade::kInheritedFile;
+    const Result<std::string> bytes = identity::ReadCheckedFile(path, upgrade::kMaxSnapshotBytes);
+    Result<failover::ClusterState> former =
+        bytes.ok() ? failover::ClusterState::Restore(bytes.value()) : bytes.status();
+    if (!former.ok() && identity::FileExists(path)) {
+      LogLine("could not take over the former cluster's configuration from \"" + path +
+              "\": " + former.status().message() + " (see docs/runbooks/damaged-file.md)");
+    }
+    return former;
   }
 
   std::string directory_;

@@ -65,13 +65,14 @@ def other_damage_loses_commits_but_not_in_silence(_, cluster):
     cluster.await_primary(other_than=primary)
     accepted_losses = [cluster.nodes[primary].state / "abandoned" / str(epoch) for epoch in (101, 102, 103)]
     for directory in accepted_losses:
-        append(directory / "commits", "")
+        append(directory / "commits", "740 0/3000060 2020-01-01 00:00:00+00\n")
     cluster.start(primary)
     cluster.await_healthy()
     assert all(directory.exists() for directory in accepted_losses)
     lost = ROWS - cluster.value(COUNT)
     assert lost > 0
-    ((listed, directory),) = cluster.sql("SELECT count(*), wal_directory FROM system.lost_transactions GROUP BY 2", node=primary)
+    ((listed, directory),) = cluster.sql("SELECT count(*), wal_directory FROM system.lost_transactions WHERE epoch < 100 GROUP BY 2",
+                                         node=primary)
     assert listed >= lost and list(pathlib.Path(directory).glob("0*"))
     await_rows(cluster, "SELECT subject FROM system.alerts WHERE state = 'firing' AND value ~ 'lost_transactions'", [(primary,)])
 
