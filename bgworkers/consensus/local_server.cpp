@@ -13,6 +13,7 @@ extern "C" {
 
 #include "base/bytes.h"
 #include "bgworkers/consensus/local_server.h"
+#include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "bgworkers/consensus/readiness.h"
 #include "cluster/policy/health_policy.h"
@@ -126,6 +127,10 @@ void LocalServer::TakeTimelines(const identity::Timelines& durable) {
 Status LocalServer::ReadStateFiles() {
   if (Status marked = mark_.Open(); !marked.ok()) {
     return marked;
+  }
+  if (mark_.restored() == identity::kDamagedMark) {
+    NoteFileRepair(paths_.state_directory + "/" + identity::kMarkFile,
+                   "it was damaged, so the node catches up before it counts again");
   }
   Result<identity::Timelines> timelines = identity::Load<identity::Timelines>(TimelinesFile());
   if (!timelines.ok()) {

@@ -92,11 +92,15 @@ Result<Mark> CountStart(const std::string& data_directory, const std::string& st
     next = mark.value().value_or(Mark());
     next.restored = WhyRestored(mark.value(), count, backup_label);
   } else {
-    next.restored = "the mark in the state directory is damaged";
+    next.restored = kDamagedMark;
   }
   next.replaced = false;
   next.starts = std::max(next.starts, count.value_or(0)) + 1;
-  Status saved = Save(starts_file, Starts{next.starts});
+  // The new count hides that the directory is a copy, so the verdict must be on disk before it.
+  Status saved = next.restored.empty() ? Status::Ok() : Save(mark_file, next);
+  if (saved.ok()) {
+    saved = Save(starts_file, Starts{next.starts});
+  }
   if (saved.ok()) {
     saved = Save(mark_file, next);
   }

@@ -24,6 +24,8 @@ namespace pgquorum::identity {
 
 inline constexpr char kMarkFile[] = "mark";               // in the state directory
 inline constexpr char kStartsFile[] = "pgquorum.starts";  // in the data directory
+// Mark::restored of a mark that was written anew.
+inline constexpr char kDamagedMark[] = "the mark in the state directory is damaged";
 
 struct Mark {
   uint64_t starts = 0;

@@ -26,6 +26,7 @@ extern "C" {
 #include "extension/member/list_guard.h"
 #include "extension/settings/setting_overrides.h"
 #include "cluster/identity/copy_check.h"
+#include "base/storage/errors.h"
 #include "base/storage/files.h"
 #include "cluster/identity/mark.h"
 #include "cluster/identity/start_guard.h"
@@ -38,6 +39,8 @@ extern "C" {
 namespace pgquorum::boot {
 
 namespace {
+
+constexpr uint32_t kMaxSecondsBetweenWrites = 5;
 
 // Lives as long as the postmaster; read again at each crash restart.
 Membership* g_membership = nullptr;
@@ -70,6 +73,22 @@ bool Pause(uint32_t attempts) {
   return sigtimedwait(&shutdown, nullptr, &timeout) < 0;
 }
 
+// A node that is closed stays so until its next start, and a full disk may have room in a moment.
+template <typename Write>
+Status WriteWhenThereIsRoom(Write write) {
+  for (uint32_t attempt = 1;; ++attempt) {
+    Status status = write();
+    if (status.sqlstate() != kErrDiskFull) {
+      return status;
+    }
+    Report(WARNING, std::move(status).WithHint("The server starts as soon as the disk has room."));
+    if (!Pause(Min(attempt, kMaxSecondsBetweenWrites))) {
+      ereport(LOG, (errmsg("pgquorum: shutdown requested while the disk is full")));
+      proc_exit(0);
+    }
+  }
+}
+
 [[noreturn]] void StartAgain() {
   std::string error = Reexec();
   ereport(FATAL, (errmsg("could not execute the server again: %s", error.c_str())));
@@ -81,7 +100,8 @@ bool Pause(uint32_t attempts) {
                               "the data directory is unfinished and must not be opened")
                     .WithDetail("The last repair attempt failed: " + repair.error)
                     .WithHint("The next start tries again. If the source named in the state "
-                              "directory's file \"intent\" is gone for good, join the node anew."));
+                              "directory's file \"intent\" is gone for good, or that file is "
+                              "damaged or missing, join the node anew."));
   pg_unreachable();
 }
 
@@ -328,15 +348,11 @@ void PrepareMember() {
   }
   ReadRepairNote(state);
   CarryOutIntent(state);
-  Status status = SaveNodeFiles(DataDir, state);
-  if (!status.ok()) {
-    Close(status.message());
-    return;
-  }
-  status = RecordDataDirectory(state, DataDir);
-  if (status.ok()) {
-    status = JudgeDirectory(state);
-  }
+  Status status = WriteWhenThereIsRoom([&state] {
+    Status written = SaveNodeFiles(DataDir, state);
+    written = written.ok() ? RecordDataDirectory(state, DataDir) : written;
+    return written.ok() ? JudgeDirectory(state) : written;
+  });
   if (status.ok()) {
     status = identity::RemoveFileDurably(state + "/" + identity::kDemoteFile);
   }
@@ -416,7 +432,9 @@ bool PrepareStart() {
   }
   hooks::InstallListGuard();
   hooks::InstallSettingOverrides();
-  Status status = ApplyBootConfiguration();
+  Status status = g_membership->kind == Membership::Kind::kMember
+                      ? WriteWhenThereIsRoom(ApplyBootConfiguration)
+                      : ApplyBootConfiguration();
   if (!status.ok() && g_membership->kind == Membership::Kind::kMember) {
     Close(status.message());
   }

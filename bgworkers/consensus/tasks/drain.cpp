@@ -51,7 +51,7 @@ class DrainTask : public Task {
       host.Gossip(kDrainTopic, "");
       proposer_.Propose(NextDrainStep(InputsOf(state)), state, host);
     }
-    return order ? state.Now() + kOrderPoll : failover::kNever;
+    return order ? state.Now() + kOrderPoll : save_at_;
   }
 
  private:
@@ -63,8 +63,12 @@ class DrainTask : public Task {
     if (state.current && IsDrained(state.cluster, state.self) != *drained_) {
       drained_ = !*drained_;
       LogLine(*drained_ ? "this node is being drained" : "this node is back in service");
+      save_at_ = state.Now();
+    }
+    if (state.Now() >= save_at_) {
       const Status saved =
           *drained_ ? identity::WriteFileDurably(file, "") : identity::RemoveFileDurably(file);
+      save_at_ = saved.ok() ? failover::kNever : state.Now() + kSaveAgain;
       if (!saved.ok()) {
         LogLine(saved.message());
       }
@@ -89,9 +93,11 @@ class DrainTask : public Task {
   }
 
   static constexpr TimeNs kTerminateAgain = 5000 * failover::kMs;
+  static constexpr TimeNs kSaveAgain = 2000 * failover::kMs;
 
   StepProposer proposer_;
   std::optional<bool> drained_;
+  TimeNs save_at_ = failover::kNever;
   failover::RequestId timed_;
   TimeNs deadline_ = 0;
 };

@@ -103,6 +103,17 @@ TEST_F(MarkFiles, ACopyFromBeforeTheLastStartIsRecognisedAndStaysSo) {
   EXPECT_NE(Start(), "") << "its own count is right by now";
 }
 
+TEST_F(MarkFiles, ACopyIsRecognisedAfterAStartThatCouldNotWriteTheMark) {
+  EXPECT_EQ(Start(), "");
+  Copy(data_, root_ + "/copy");
+  EXPECT_EQ(Start(), "");
+  Copy(root_ + "/copy", data_);
+  fs::create_directories(state_ + "/mark.tmp/in_the_way");
+  EXPECT_EQ(Start().substr(0, 6), "error:");
+  fs::remove_all(state_ + "/mark.tmp");
+  EXPECT_EQ(Start(), "it is a copy from before the server's last start");
+}
+
 TEST_F(MarkFiles, ACopyOfTheSameStopIsTheDirectoryItself) {
   EXPECT_EQ(Start(), "");
   Copy(data_, root_ + "/copy");
