@@ -259,10 +259,17 @@ Repair RunReclone(const RepairPaths& paths, Intent intent, void (*log)(const cha
   return Finish(paths, intent);
 }
 
+// What only an interrupted rewind or swap leaves.
+bool IsInRepair(const fs::path& data) {
+  return HasRewindLock(data) || !identity::FileExists(data / "base") ||
+         (identity::FileExists(data / kOldDirectory) &&
+          identity::FileExists(data / kCloneDirectory));
+}
+
 }  // namespace
 
 Repair AttemptRepair(const RepairPaths& paths, void (*log)(const char* line)) {
-  if (!identity::FileExists(IntentFile(paths))) {
+  if (!identity::FileExists(IntentFile(paths)) && !IsInRepair(paths.data_directory)) {
     return {};
   }
   Result<Intent> loaded = identity::Load<Intent>(IntentFile(paths));

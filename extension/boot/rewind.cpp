@@ -248,6 +248,11 @@ Status RemoveRewindLock(const std::string& data_directory) {
   return status;
 }
 
+bool HasRewindLock(const std::string& data_directory) {
+  const Result<std::string> label = identity::ReadFile(data_directory + "/backup_label");
+  return label.ok() && label.value() == kRewindLock;
+}
+
 bool HasRewindLabel(const std::string& data_directory) {
   const Result<std::string> label = identity::ReadFile(data_directory + "/backup_label");
   return label.ok() && TextAfter(label.value(), "BACKUP METHOD:") == "pg_rewind";

@@ -25,6 +25,7 @@ RewindRun Rewind(const RepairPaths& paths, const identity::Intent& intent, bool 
 // Removes the backup_label that keeps other servers out during a rewind, once the directory is
 // whole.
 Status RemoveRewindLock(const std::string& data_directory);
+bool HasRewindLock(const std::string& data_directory);
 
 // Whether pg_rewind has completed on this directory, and no server has started on it since.
 bool HasRewindLabel(const std::string& data_directory);

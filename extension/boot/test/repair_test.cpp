@@ -73,6 +73,15 @@ TEST_F(RepairTest, ADamagedIntentForbidsToOpenTheDirectory) {
   EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kUnfinished);
 }
 
+TEST_F(RepairTest, AnIntentThatIsLostDuringASwapForbidsToOpenTheDirectory) {
+  fs::create_directory(root_ + "/data/" + kCloneDirectory);
+  EXPECT_EQ(AttemptRepair(paths_, nullptr).result, RepairResult::kNothing);
+  fs::create_directory(root_ + "/data/" + kOldDirectory);
+  const Repair repair = AttemptRepair(paths_, nullptr);
+  EXPECT_EQ(repair.result, RepairResult::kUnfinished);
+  EXPECT_NE(repair.error.find("/state/intent"), std::string::npos);
+}
+
 TEST_F(RepairTest, RewindPutsThisNodesFilesBack) {
   Order(Intent::Kind::kRewind);
   // Copies the source's configuration and marker over ours, as the real one does.
