@@ -52,7 +52,10 @@ Status BeginLife(Storage& storage, const StorageFiles& files, uint64_t storage_i
     // Rows may name the numbers in its transaction table, and nothing says how many there are.
     const std::string table = SegmentFileName(self.instance.value(), 0);
     if (files.fs.Open(JoinPath(files.directory, table), OpenMode::kRead).ok()) {
-      return DamagedFile(ControlName(self.instance), "is missing");
+      return DamagedFile(ControlName(self.instance), "is missing")
+          .WithHint(std::string(kRestoreHint) +
+                    " A standalone server's backup from before 0.4.0 lacks the file: dump its "
+                    "fusion tables, and load them into a new storage.");
     }
     ControlState first;
     first.storage_id = storage_id;

@@ -70,7 +70,12 @@ Status BackupFile::Unpack(const Secrets& secrets, const fs::path& directory,
   // tar may stop reading before the last chunk.
   while (unpacked.ok() && !next().empty()) {
   }
-  return read.ok() ? unpacked : read;
+  if (read.ok()) {
+    return unpacked;
+  }
+  return Status::Error(read.sqlstate(), read.message() + ": " + path_)
+      .WithDetail(read.detail())
+      .WithHint(read.hint());
 }
 
 Status CheckIncrementalSupport(const Installation& installation) {

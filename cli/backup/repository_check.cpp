@@ -143,7 +143,9 @@ Status CheckRepository(const Work& work, bool is_second) {
                     "find the file " + probe.filename().string())
               .status();
       !found.ok()) {
-    return Status::Error(found.sqlstate(), "this is not the primary's repository, or not its key")
+    return Status::Error(
+               found.sqlstate(),
+               "this is not the primary's repository, or a file passphrase or s3-key is wrong")
         .WithDetail(found.detail().empty() ? found.message() : found.detail());
   }
   // Any node may have to archive after a failover. Two must not write one file at a time.

@@ -86,6 +86,13 @@ Result<Admission> Ask(const JoinOptions& options, const std::string& token, cons
                            " is a PostgreSQL port, not a Raft port")
         .WithHint("Give the member's --raft address. The token has not been used.");
   }
+  // A disk can fill up between the admission and its first file.
+  if (admission.status().sqlstate() == "42710" && admission.status().hint().empty()) {
+    return Status(admission.status())
+        .WithHint(
+            "If a failed join has left that member, run on another one: pgquorum cluster "
+            "remove NAME --data DIR");
+  }
   return admission;
 }
 

@@ -121,9 +121,13 @@ Result<Output> RollBackUpgrade(const Arguments& arguments) {
           ? identity::LoadIfThere<UpgradeRecord>(node.value().state + "/" + UpgradeRecord::kFile)
           : node.status();
   if (!found.ok() || !found.value()) {
+    const std::string by_hand =
+        std::string("Without a sound file \"") + UpgradeRecord::kFile +
+        "\" in its state directory, go back by hand: docs/runbooks/damaged-file.md.";
     return found.ok() ? WrongState(data + " has not been upgraded")
-                            .WithHint("--data names the old version's data directory.")
-                      : found.status();
+                            .WithHint("--data names the old version's data directory. " + by_hand)
+           : node.ok() ? Status(found.status()).WithHint(by_hand)
+                       : found.status();
   }
   const UpgradeRecord& record = *found.value();
   if (record.shares_files) {
