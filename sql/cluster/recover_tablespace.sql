@@ -33,6 +33,7 @@ DECLARE
   tables regclass[];
   unfilled regclass[];
   batch regclass[];
+  batches text[] := '{}';
   listed text;
   problem text;
   disabling text;
@@ -72,6 +73,23 @@ BEGIN
     RAISE dependent_objects_still_exist USING MESSAGE = 'foreign keys of other tables point into the tablespace',
       DETAIL = problem, HINT = 'Drop them, and add them again in the same transaction.';
   END IF;
+  -- Foreign keys are checked at the end of a statement, which has one owner. So a table waits for another owner's that it needs.
+  unfilled := tables;
+  WHILE unfilled <> '{}' LOOP
+    WITH RECURSIVE refers AS (
+      SELECT conrelid, confrelid, t.relowner <> r.relowner AS of_another
+      FROM pg_constraint JOIN pg_class t ON t.oid = conrelid JOIN pg_class r ON r.oid = confrelid
+      WHERE conrelid = ANY (unfilled) AND confrelid = ANY (unfilled)),
+    waiting (relid) AS (SELECT conrelid FROM refers WHERE of_another UNION SELECT conrelid FROM refers JOIN waiting ON relid = confrelid)
+    SELECT array_agg(t.oid::regclass) INTO batch FROM pg_class t
+    WHERE t.oid = ANY (unfilled) AND t.oid NOT IN (TABLE waiting) GROUP BY t.relowner LIMIT 1;
+    IF batch IS NULL THEN
+      RAISE dependent_objects_still_exist USING MESSAGE = 'foreign keys form a cycle through tables of several owners',
+        DETAIL = array_to_string(unfilled, ', '), HINT = 'Drop one of them, and add it again in the same transaction.';
+    END IF;
+    batches := batches || batch::oid[]::text;
+    unfilled := ARRAY(SELECT unnest(unfilled) EXCEPT SELECT unnest(batch));
+  END LOOP;
   FOR problem IN SELECT key FROM jsonb_each(present) WHERE NOT past ? key LOOP
     RAISE WARNING 'table % was not in the tablespace at the target, and keeps its rows', problem;
   END LOOP;
@@ -92,16 +110,7 @@ BEGIN
   RAISE NOTICE 'replacing the rows of % tables', cardinality(tables);
   SET CONSTRAINTS ALL IMMEDIATE;  -- a table with pending checks cannot be altered
   EXECUTE concat(disabling, '; TRUNCATE ', listed);
-  -- One statement for each owner, so that foreign keys are checked when all its tables are filled. Referenced owners come first.
-  unfilled := tables;
-  WHILE unfilled <> '{}' LOOP
-    batch := (SELECT array_agg(t.oid::regclass) FROM pg_class t WHERE t.oid = ANY (unfilled) GROUP BY t.relowner
-              HAVING NOT bool_or(EXISTS (SELECT FROM pg_constraint JOIN pg_class r ON r.oid = confrelid
-                                         WHERE conrelid = t.oid AND r.oid = ANY (unfilled) AND r.relowner <> t.relowner)) LIMIT 1);
-    IF batch IS NULL THEN
-      RAISE dependent_objects_still_exist USING MESSAGE = 'foreign keys lead from the tables of one owner to another''s and back',
-        DETAIL = array_to_string(unfilled, ', '), HINT = 'Drop them, and add them again in the same transaction.';
-    END IF;
+  FOR batch IN SELECT unnest(batches)::oid[]::regclass[] LOOP
     PERFORM system.execute_as_owner(batch[1], 'WITH ' || string_agg(format(
         't%s AS (INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM '
         '(SELECT (r).* FROM (SELECT line::%2$s AS r FROM source_%1$s OFFSET 0) typed) spread)',
@@ -110,7 +119,6 @@ BEGIN
     FROM unnest(batch) WITH ORDINALITY b(t, n),
          LATERAL (SELECT string_agg(quote_ident(attname), ', ') AS columns FROM pg_attribute
                   WHERE attrelid = t AND attnum > 0 AND NOT attisdropped AND attgenerated = '') a;
-    unfilled := ARRAY(SELECT unnest(unfilled) EXCEPT SELECT unnest(batch));
   END LOOP;
   EXECUTE concat(enabling, '; ANALYZE ', array_to_string(tables, ', '));
 END

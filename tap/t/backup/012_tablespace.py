@@ -3,7 +3,7 @@
 from pgquorum_tap import main
 from pgquorum_tap.backup import BackedUp, own
 from pgquorum_tap.identifiers import AWKWARD, column_names, decoys, quote, schema_names
-from pgquorum_tap.sharding import Session
+from pgquorum_tap.sharding import AdminSession, Session
 
 SCHEMA = """
 CREATE TABLE countries (code text PRIMARY KEY); CREATE TABLE log (n serial); INSERT INTO countries VALUES ('fi');
@@ -59,6 +59,21 @@ def its_tables_get_their_rows_back(test, cluster):
     assert shop("SELECT tgenabled FROM pg_trigger WHERE tgname = 'note'") == [("A",)]
 
 
+def foreign_keys_may_pass_between_owners(_, cluster):
+    cluster.sql("CREATE DATABASE owners")
+    admin = AdminSession(cluster, dbname="owners")
+    admin("""CREATE EXTENSION IF NOT EXISTS pgquorum; SET default_tablespace = 'Sales %';
+             CREATE TABLE c (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY REFERENCES c);
+             CREATE TABLE a (id int PRIMARY KEY REFERENCES b);
+             ALTER TABLE a OWNER TO shop; ALTER TABLE b OWNER TO auditor; ALTER TABLE c OWNER TO shop;
+             INSERT INTO c VALUES (1); INSERT INTO b VALUES (1); INSERT INTO a VALUES (1)""")
+    cluster.sql("SELECT system.create_restore_point('owners')")
+    recover = RECOVER.replace("good", "owners")
+    admin("TRUNCATE a, b, c")
+    admin.fails("ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES a;" + recover.replace("')", "', dry_run => true)"), "2BP01")
+    assert len(admin(recover)) == 3 and admin("SELECT * FROM a, b, c") == [(1, 1, 1)]
+
+
 def names_that_users_pick_mean_nothing(test, cluster):
     """To a recovery and to a flashback query: our identifiers, and namesakes of built-in objects on the copy's search_path."""
     sources = ("sql/cluster/flashback.sql", "sql/cluster/recover_tablespace.sql")
@@ -83,4 +98,5 @@ def names_that_users_pick_mean_nothing(test, cluster):
     assert [shop(f"TABLE {table}") for table in tables] == good
 
 
-main(its_tables_get_their_rows_back, names_that_users_pick_mean_nothing, shared=with_a_tablespace)
+main(its_tables_get_their_rows_back, foreign_keys_may_pass_between_owners, names_that_users_pick_mean_nothing,
+     shared=with_a_tablespace)
