@@ -4,11 +4,13 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_authid_d.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
+#include "replication/logicalworker.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -136,6 +138,17 @@ void CheckAccess(Oid relation, Oid user, AclMode required) {
              errmsg("permission denied for relation %s", get_rel_name(relation)),
              errdetail("pg_read_all_data and pg_write_all_data do not cover pgquorum's catalog."),
              errhint("Use the views and functions of schema \"system\".")));
+  }
+}
+
+void CheckSchemaLookup(Oid schema) {
+  if (IsLogicalWorker() && schema == get_namespace_oid("pgquorum_internal", true) && !superuser() &&
+      has_privs_of_role(GetUserId(), ROLE_PG_WRITE_ALL_DATA) &&
+      IsExtensionMember(NamespaceRelationId, schema)) {
+    ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+                    errmsg("permission denied for schema pgquorum_internal"),
+                    errdetail("pg_write_all_data does not cover pgquorum's catalog."),
+                    errhint("Leave its tables out of the publication.")));
   }
 }
 

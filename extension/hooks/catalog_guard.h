@@ -14,6 +14,9 @@ namespace pgquorum::hooks::catalog_guard {
 // After PostgreSQL has allowed the access. Raises 42501.
 void CheckAccess(Oid relation, Oid user, AclMode required);
 
+// For the workers of subscriptions, which pass no check of the executor. Raises 42501.
+void CheckSchemaLookup(Oid schema);
+
 // For sequences and pg_stats, which pass no check of the executor. These wrappers must come last,
 // because others pass a call on to the primary.
 void WrapFunctions();

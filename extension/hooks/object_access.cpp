@@ -1,4 +1,5 @@
 // Dispatchers of object_access_hook, needs_fmgr_hook and fmgr_hook.
+#include "extension/hooks/catalog_guard.h"
 #include "extension/hooks/hooks.h"
 
 namespace pgquorum::hooks {
@@ -12,6 +13,9 @@ fmgr_hook_type g_next_call = nullptr;
 void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* argument) {
   if (g_next != nullptr) {
     g_next(access, catalog, object, part, argument);
+  }
+  if (access == OAT_NAMESPACE_SEARCH) {
+    catalog_guard::CheckSchemaLookup(object);
   }
   Notify<&Handlers::access_object>(access, catalog, object, part);
 }

@@ -86,6 +86,7 @@ SET extra_float_digits = 3 SET lc_monetary = 'C' SET standard_conforming_strings
       WHERE indrelid = target AND indisready AND pgquorum_internal.is_portable(i)))
     || (SELECT jsonb_strip_nulls(jsonb_build_object('invalid', jsonb_agg(indexrelid ORDER BY indexrelid)))
         FROM pg_index WHERE indrelid = target AND NOT indisvalid)
+    || coalesce((SELECT '{"row_security": true}'::jsonb FROM pg_class WHERE oid = target AND relrowsecurity), '{}')
   FROM pg_attribute a WHERE attrelid = target AND attnum > 0 AND NOT attisdropped
 $$;
 

@@ -283,6 +283,10 @@ BEGIN
              FROM jsonb_each(new -> 'columns'));
     old := new || '{"indexes": {}}';
   END IF;
+  -- Without a policy, the chunk shows its rows only to its owner, and not to pg_read_all_data.
+  IF (new ? 'row_security') <> (SELECT relrowsecurity FROM pg_class WHERE oid = target::regclass) THEN
+    EXECUTE format('ALTER TABLE %s %s ROW LEVEL SECURITY', target, CASE WHEN new ? 'row_security' THEN 'ENABLE' ELSE 'DISABLE' END);
+  END IF;
   FOR index IN SELECT * FROM jsonb_each(old -> 'indexes') WHERE NOT new -> 'indexes' ? key LOOP
     EXECUTE format('ALTER TABLE %s DROP CONSTRAINT IF EXISTS %I; DROP INDEX IF EXISTS %I.%2$I', target, index.key, schema);
   END LOOP;

@@ -69,14 +69,18 @@ void LogIt(const ApplyFacts& facts, const ApplyWork& work, TupleTableSlot* local
 }
 
 // Counters and other merging columns lose nothing to a copy.
-void LogIfOverwritten(const ApplyFacts& facts, const ApplyWork& work, Execution& run) {
+void LogIfOverwritten(const ApplyFacts& facts, const ApplyWork& work, const bytea* bytes,
+                      Execution& run) {
   const Presented& row = work.decision.row;
   const bool stays = facts.live && row.live ? SameButForCounters(work.here.image, row.image,
                                                                  work.decision.after.merging.values)
                                             : facts.live == row.live;
   const bool displaced =
       !facts.live && work.local.newest && work.local.newest->stamp == HighestStamp(work.local);
-  if (!stays && !displaced) {
+  if (displaced && HighestStamp(work.decision.after) != HighestStamp(work.local)) {
+    LogOverwrittenDisplaced(*facts.context, facts.relation, bytes, HighestStamp(work.local),
+                            row.live ? run.remote : nullptr);
+  } else if (!stays && !displaced) {
     LogOverwritten(*facts.context, facts.relation, HighestStamp(work.local),
                    facts.live ? run.local : nullptr, row.live ? run.remote : nullptr);
   }
@@ -194,7 +198,7 @@ RowOutcome ApplyKeptRow(const ApplyContext& context, const TableRules& rules, co
   if (conflict) {
     LogIt(facts, work, run.local);
   } else if (context.copied) {
-    LogIfOverwritten(facts, work, run);
+    LogIfOverwritten(facts, work, bytes, run);
   }
   ReferenceChecks checks = CarryOut(work, facts, bytes, kept, run);
   EndExecution(run);
@@ -229,7 +233,7 @@ ReferenceChecks TakeIn(const ApplyContext& context, Oid table, bytea* bytes, boo
   TakeHere(work, facts, bytes, run, kept);
   DecideRow(work, facts, relation, run);
   if (others_places && context.copied) {
-    LogIfOverwritten(facts, work, run);
+    LogIfOverwritten(facts, work, bytes, run);
   }
   ReferenceChecks checks = CarryOut(work, facts, bytes, kept, run);
   EndExecution(run);

@@ -1,5 +1,7 @@
 #include "bgworkers/replication/apply/apply_log.h"
 
+#include <algorithm>
+#include <array>
 #include <string>
 
 #include "multimaster/change/dead_letter.h"
@@ -188,6 +190,23 @@ bool MayBeUnseen(const ApplyContext& context, const Stamp& written, bool merged)
          time >= FactsOfGroup().stable_line;
 }
 
+// Monitoring roles and alerts get this text. Errors of the link, the disk and the catalog quote no
+// row. Any other may, and so only the server log has it.
+const char* WithoutValues(const char* error) {
+  constexpr std::size_t kCodeLength = 5;
+  constexpr std::array kHarmlessClasses = {"08", "0A", "25", "28", "3D", "3F", "40",
+                                           "42", "53", "55", "57", "58", "RX", "XX"};
+  const std::string_view text = error == nullptr ? "" : error;
+  if (text.starts_with("23")) {  // the message names a constraint, and the detail has the row
+    return pnstrdup(error, std::min(text.size(), text.find(" (")));
+  }
+  const bool has_code = text.find(": ") == kCodeLength;
+  const auto is_its_class = [text](const char* code) { return text.starts_with(code); };
+  return !has_code || std::ranges::any_of(kHarmlessClasses, is_its_class)
+             ? error
+             : psprintf("%.5s: a row could not be applied; the server log has the error", error);
+}
+
 void InsertOverwritten(const ApplyContext& context, const char* table, const Stamp& written,
                        const char* local, const char* copied, Strategy strategy) {
   Arguments arguments;
@@ -247,6 +266,31 @@ void LogOverwritten(const ApplyContext& context, Relation leaf, const Stamp& wri
     InsertOverwritten(context, RootName(leaf), written, before, after,
                       rules.keeps_state ? rules.strategy : Strategy::kLastWriterWins);
   }
+}
+
+void LogOverwrittenDisplaced(const ApplyContext& context, Relation leaf, const bytea* key,
+                             const Stamp& written, TupleTableSlot* copied) {
+  const TableRules& rules = RulesOf(leaf);
+  if (!MayBeUnseen(context, written, rules.column_level)) {
+    return;
+  }
+  Arguments arguments;
+  arguments.AddText(RootName(leaf));
+  arguments.AddText(copied == nullptr ? "delete" : "update");
+  arguments.AddSite(context.stamp.origin.site);
+  arguments.AddTime(context.stamp.hlc);
+  arguments.AddText(RowJson(copied));
+  arguments.AddText(NameOf(rules.keeps_state ? rules.strategy : Strategy::kLastWriterWins).data());
+  arguments.Add(OIDOID, ObjectIdGetDatum(rules.root));
+  arguments.Add(BYTEAOID, PointerGetDatum(key));
+  static SPIPlanPtr plan = nullptr;
+  Run(plan,
+      "INSERT INTO pgquorum_internal.replication_conflict (table_name, kind, outcome, operation,"
+      " local_site_id, local_time, remote_site_id, remote_time, local_row, remote_row, strategy)"
+      " SELECT $1, 'overwritten_by_copy', 'applied', $2, site_id, written_at, $3, $4, row_value,"
+      " $5::json, $6 FROM pgquorum_internal.displaced_row"
+      " WHERE relation = $7 AND key = $8 AND row_value::text IS DISTINCT FROM $5",
+      arguments);
 }
 
 void LogRemovedKeyless(const ApplyContext& context, const RelationRecord& table,
@@ -330,7 +374,7 @@ bool ReportActivity(const Activity& activity) {
   Arguments arguments;
   arguments.Add(INT4OID, Int32GetDatum(activity.site));
   arguments.AddText(activity.state);
-  arguments.AddText(activity.last_error);
+  arguments.AddText(WithoutValues(activity.last_error));
   arguments.Add(INT8OID, Int64GetDatum(activity.transactions));
   arguments.Add(INT8OID, Int64GetDatum(activity.rows));
   arguments.Add(INT8OID, Int64GetDatum(activity.conflicts));

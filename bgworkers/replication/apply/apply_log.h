@@ -23,6 +23,9 @@ void LogConflict(const ApplyContext& context, const RelationRecord& remote, cons
 // one there.
 void LogOverwritten(const ApplyContext& context, Relation leaf, const Stamp& written,
                     TupleTableSlot* local, TupleTableSlot* copied);
+// The same for a version that is in system.displaced_rows.
+void LogOverwrittenDisplaced(const ApplyContext& context, Relation leaf, const bytea* key,
+                             const Stamp& written, TupleTableSlot* copied);
 // The same for a row without a key, which the copy of site `context.stamp.origin` removes.
 void LogRemovedKeyless(const ApplyContext& context, const RelationRecord& table,
                        const RowRecord& row, const Stamp& written);

@@ -59,6 +59,20 @@ def conflict(sites, one, two):
     one.admin(f"""SELECT system.repair_row('{GROUP}', 'later', '{{"id": "9"}}', 1)""")
 
 
+def copy_again(sites, one, two):
+    """As after an outage that has filled the spool."""
+    sites.cut()
+    one.await_true("SELECT NOT sending FROM system.replication_peers")
+    one.owner("UPDATE t SET n = 4 WHERE id = 1; UPDATE keyless SET n = 3")
+    two.owner("UPDATE t SET n = 5 WHERE id = 1")
+    one.inspect(r"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name ~ '^pgquorum_\d'")
+    sites.heal()
+    two.await_true("SELECT state = 'slot lost' FROM system.replication_peers")
+    two.admin(f"SELECT system.resume_replication_site('{GROUP}', 1)")
+    two.await_true("SELECT state = 'streaming' FROM system.replication_peers")
+    sites.settle()
+
+
 def administer(sites, one):
     one.admin(f"SELECT system.set_site_zone('{GROUP}', 2, 'a'), system.set_site_region('{GROUP}', 2, 'b')",
               f"SELECT system.set_read_quorum('{GROUP}', 1), system.set_write_quorum('{GROUP}', 1)",
@@ -89,6 +103,7 @@ def a_group_lives_and_ends(test):
         join(sites, one, two)
         write_and_migrate(sites, one, two)
         conflict(sites, one, two)
+        copy_again(sites, one, two)
         administer(sites, one)
         publish(sites, one)
         sites.copy("node1")

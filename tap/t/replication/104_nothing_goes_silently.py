@@ -35,6 +35,14 @@ def forget_each_other(sites):
         sites.await_value(node, "SELECT state FROM system.replication_peers", "slot lost")
 
 
+def copy_each_other(sites, *tables, order=(("node2", 1), ("node1", 2))):
+    forget_each_other(sites)
+    for node, other in order:
+        sites.at(node, f"SELECT system.resume_replication_site('{GROUP}', {other})")
+        wait_for(lambda node=node: sites.streaming(node), f"{node} has copied")
+    sites.settle(*tables)
+
+
 def a_copy_logs_what_it_overwrites(_test, sites):
     for table, way in WAYS.items():
         add(sites, table, "id int PRIMARY KEY, v text", way)
@@ -50,16 +58,23 @@ def a_copy_logs_what_it_overwrites(_test, sites):
              " UPDATE {0} SET v = 'equal' WHERE id = 4;"
     at_once(sites, "".join(map(first.format, WAYS)) + "UPDATE bag SET v = 'signed'",
             "".join(map(second.format, WAYS)) + "UPDATE bag SET v = 'edited'")
-    forget_each_other(sites)
-    for node, other in (("node2", 1), ("node1", 2)):
-        sites.at(node, f"SELECT system.resume_replication_site('{GROUP}', {other})")
-        wait_for(lambda node=node: sites.streaming(node), f"{node} has copied")
-    sites.settle(*WAYS, "bag")
+    copy_each_other(sites, *WAYS, "bag")
     lost = (("delete", "removed"), ("insert", None), ("update", "signed"))
     assert sites.at("node1", LOGGED.format("table_name <> 'public.bag'")) == [
         (table, "overwritten_by_copy", operation, 1, value) for table in sorted(WAYS) for operation, value in lost]
     logged = {row[4] for node in sites.names() for row in sites.at(node, LOGGED.format("table_name = 'public.bag'"))}
     assert logged | {sites.value("SELECT v FROM bag", node="node1")} == {"signed", "edited"}, logged
+
+
+def a_copy_logs_a_displaced_version_that_it_overwrites(_test, sites):
+    """The copy brings the rival first."""
+    add(sites, "member", "id int PRIMARY KEY, name text UNIQUE, v text")
+    sites.at("node1", "INSERT INTO member VALUES (2, 'ann', 'draft')")
+    at_once(sites, "UPDATE member SET name = 'bob', v = 'signed'",
+            "INSERT INTO member VALUES (1, 'bob', 'rival'); UPDATE member SET v = 'edited' WHERE id = 2")
+    copy_each_other(sites, "member", order=(("node1", 2), ("node2", 1)))
+    assert sites.at("node1", LOGGED.format("table_name = 'public.member'")) == [
+        ("member", "overwritten_by_copy", "update", 1, "signed")]
 
 
 def a_removed_table_leaves_its_dead_letters_and_versions(_test, sites):
@@ -92,5 +107,5 @@ def a_dissolved_group_leaves_its_displaced_rows_and_sums(_test, sites):
         assert sites.at(node, sums) == [("-4",)]
 
 
-main(a_copy_logs_what_it_overwrites, a_removed_table_leaves_its_dead_letters_and_versions,
-     a_dissolved_group_leaves_its_displaced_rows_and_sums, shared=two_sites)
+main(a_copy_logs_what_it_overwrites, a_copy_logs_a_displaced_version_that_it_overwrites,
+     a_removed_table_leaves_its_dead_letters_and_versions, a_dissolved_group_leaves_its_displaced_rows_and_sums, shared=two_sites)
