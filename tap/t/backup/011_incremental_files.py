@@ -18,7 +18,9 @@ def an_older_server_is_refused(test):
     assert "need PostgreSQL 17" in said and not output.exists(), said
 
 
-def check_chain_that_gains_checksums(test):
+def a_chain_gains_checksums(test):
+    if major_version() < 17:
+        test.skip("the server has no summarize_wal")
     cluster = test.cluster(nodes=1, settings={"summarize_wal": "on"})
     home, data = own(test.directory(), cluster.account), cluster.nodes["node1"].data
 
@@ -78,7 +80,6 @@ def a_chain_crosses_a_switchover(test):
         assert "oldest first" in restore(*wrong, check=False), wrong
     (home / "cut").write_bytes((home / "first").read_bytes()[:-1])
     assert back_up("third", "cut", check=False) and not (home / "third").exists()
-    check_chain_that_gains_checksums(test)
 
 
-main(an_older_server_is_refused, a_chain_crosses_a_switchover)
+main(an_older_server_is_refused, a_chain_gains_checksums, a_chain_crosses_a_switchover)

@@ -72,11 +72,14 @@ def a_smart_shutdown_survives_impatient_signals(_, cluster):
 
 
 def a_primary_that_has_lost_a_file_is_replaced(_, cluster):
+    """It returns as a standby that still refuses logins, and libpq then tries no further host. So each node is asked."""
     primary, *_ = ready(cluster)
     database = cluster.value("SELECT oid FROM pg_database WHERE datname = 'postgres'")
     (cluster.nodes[primary].data / "base" / str(database) / "PG_VERSION").unlink()
-    cluster.await_primary(other_than=primary)
-    cluster.sql("CREATE TABLE afterwards ()")
+    others = set(cluster.nodes) - {primary}
+    (successor,) = wait_for(lambda: [node for node in others if not cluster.value("SELECT pg_is_in_recovery()", node=node)],
+                            "another node is the primary", errors=(psycopg2.OperationalError,))
+    wait_for(lambda: cluster.sql("CREATE TABLE afterwards ()", node=successor) or True, "it writes", errors=(psycopg2.Error,))
 
 
 main(nothing_is_risked_while_a_standby_is_down, a_smart_shutdown_survives_impatient_signals,

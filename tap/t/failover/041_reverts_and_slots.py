@@ -127,6 +127,7 @@ def physical_slots_follow_the_primary(_, cluster):
     assert cluster.sql(POSITIONS, [NAMED], cluster.await_primary(other_than=new)) == later + [(None,)]
     cluster.start(new)
     cluster.await_healthy()
+    await_rows(cluster, new, POSITIONS, [NAMED], [])  # it drops only the slots that are still recorded
 
     cluster.sql("SELECT pg_drop_replication_slot('barman')")
     for node in cluster.nodes:
