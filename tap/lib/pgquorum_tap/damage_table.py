@@ -6,7 +6,8 @@ import shutil
 
 from . import damage
 from .by_hand import ByHand
-from .cluster import NOT_YET, pgquorum
+from .cluster import NOT_YET, pgquorum, run
+from .interface import ROOT
 from .lone_member import record
 from .operating import await_promotable
 from .waiting import wait_for
@@ -20,8 +21,9 @@ ALL = (FLIP, CUT, MISSING)
 # After those in `refused` the log names the file, and `remedy` brings the node back; after those in `either` that depends on
 # the place of the damage. After the others the node serves by itself, and those in `counted` show in system.file_repairs.
 # `provoke` runs while the node is up and `plant` is written while it is down, for a file that is not always there.
-Row = collections.namedtuple("Row", "pattern damages refused remedy either counted provoke plant named",
-                             defaults=(ALL, (), None, (), (), None, None, None))
+# `name` is that of the planted file, if the pattern does not say it.
+Row = collections.namedtuple("Row", "pattern damages refused remedy either counted provoke plant named name",
+                             defaults=(ALL, (), None, (), (), None, None, None, None))
 
 
 def _stop(cluster):
@@ -104,7 +106,7 @@ ROWS = [
     Row(STATE + "identity", refused=ALL, remedy=replace_node),
     Row(STATE + "pledge", refused=ALL, remedy=reinitialize, provoke=switch_over_and_back),
     Row(STATE + "pledge.given", (MISSING,), provoke=switch_over_and_back),
-    Row(STATE + "mark"),
+    Row(STATE + "mark", counted=CONTENT),
     Row(STATE + "timelines", refused=CONTENT, remedy=reinitialize),
     Row(STATE + "data_directory"),
     Row(STATE + "peers", counted=ALL),
@@ -123,6 +125,13 @@ ROWS = [
     Row(STATE + "force_quorum", CONTENT, CONTENT, remove_file, plant=_order("force_quorum")),
     Row(STATE + "shut_out", CONTENT, CONTENT, replace_node, plant=_order("force_quorum")),
     Row(STATE + "moving", CONTENT, CONTENT, replace_node, plant=_order("moving")),
+    Row(STATE + "drained", (MISSING,), plant=b""),
+    Row(STATE + "lower_limits", (MISSING,), plant=b""),
+    Row(STATE + "armed_watchdog", (MISSING,), plant=b""),
+    Row(STATE + "hba_verdict", plant=b"what a check has left"),
+    Row(STATE + "exported", plant=b"what an upgrade has left"),
+    Row("data/pgquorum.fallback.conf", plant=b"include 'pgquorum.conf'\n"),
+    Row("data/pgquorum.encrypted", CONTENT, plant=b"Only its presence counts.\n"),
     Row(STATE + "pki/ca.crt", refused=(CUT, MISSING), either=(FLIP,), remedy=copy_from_member),
     Row(STATE + "pki/ca.key", counted=CONTENT),
     Row(STATE + "pki/node.crt", refused=ALL, remedy=replace_node),
@@ -130,10 +139,20 @@ ROWS = [
     Row(STATE + "pki/member-*.crt"),
     Row(STATE + "raft/identity", refused=ALL, remedy=replace_node, named="raft"),
     Row(STATE + "raft/lock", (MISSING,)),
-    Row(STATE + "raft/log-*", ALL, (CUT,), replace_node, (MISSING,), (FLIP,), _fill_log, named="raft"),
+    Row(STATE + "raft/log-*", ALL, (CUT, MISSING), replace_node, (), (FLIP,), _fill_log, named="raft"),
+    Row(STATE + "raft/newest-*", (MISSING,), plant=b"", name="newest-log-0000000000000001"),
     Row(STATE + "raft/snapshot-*", provoke=_fill_log),
     Row(STATE + "raft/spare-*"),
 ]
+# These need another set-up, which the named test of tap/t/durability/009_files_of_other_set_ups.py has.
+OTHER_ROWS = {STATE + pattern: test for test, patterns in {
+    "the_keys_of_a_pair": ("partner_keys", "pki/partner-ca.crt"),
+    "the_first_file_of_a_standby_cluster": ("pairing",),
+    "what_a_new_cluster_inherits": ("inherited", "upgraded"),
+    "the_list_of_discarded_commits": ("abandoned/*", "abandoned/*/commits", "abandoned/*/routine"),
+    "the_files_of_backups": ("backup/*", "backup/passphrase", "backup/s3-key*"),
+}.items() for pattern in patterns}
+PATTERNS = [row.pattern for row in ROWS] + list(OTHER_ROWS)
 
 
 def three_nodes(test, kind=ByHand):
@@ -152,9 +171,18 @@ def files_without_row(cluster):
     for node in cluster.nodes.values():
         for path in (*node.state.rglob("*"), *node.data.glob("pgquorum*"), *node.data.glob("pg_wal/pgquorum*")):
             name = str(path.relative_to(node.data.parent)).removesuffix(".tmp").removesuffix(".pgquorum-tmp")
-            if path.is_file() and not any(fnmatch.fnmatch(name, row.pattern) for row in ROWS):
+            if path.is_file() and not any(fnmatch.fnmatch(name, pattern) for pattern in PATTERNS):
                 found.add(name)
     return found
+
+
+def names_without_row():
+    """Of the files that the sources name in constants: not every one is there in a plain cluster."""
+    found = run("grep", "-rhoP", "--include=*.h", "--include=*.cpp", "--exclude-dir=test", r'char k\w*File\[\] = "/?\K[^"/*]+(?=")',
+                "backup", "bgworkers/consensus", "cli/upgrade", "cluster", "extension/boot", "pgcommon", "transport", "upgrade",
+                cwd=ROOT)
+    names = {pattern.rsplit("/", 1)[-1] for pattern in PATTERNS} - {"*"}
+    return {name for name in found.stdout.split() if not any(fnmatch.fnmatch(name, known) for known in names)} - {"pg_control"}
 
 
 def assert_serves(cluster):
@@ -173,11 +201,11 @@ def _damage(cluster, row, harm):
     home = cluster.nodes[VICTIM].data.parent
     if row.provoke:
         row.provoke(cluster)
-    if not row.plant:
+    if row.plant is None:
         wait_for(lambda: list(home.glob(row.pattern)), f"there is a file {row.pattern}")
     cluster.stop(VICTIM)
-    if row.plant:
-        _write(cluster, home / row.pattern, row.plant)
+    if row.plant is not None:
+        _write(cluster, (home / row.pattern).with_name(row.name or (home / row.pattern).name), row.plant)
     path = max(home.glob(row.pattern))
     harm(path)
     return path
@@ -209,7 +237,7 @@ def check_cell(test, cluster, row, harm):
         repaired = [name for (name,) in cluster.sql("SELECT path FROM system.file_repairs WHERE repairs > 0", node=VICTIM)]
         assert any(path.is_relative_to(name) for name in repaired), repaired
         assert f'repairing "{repaired[0]}"' in cluster.log_since(VICTIM, since)
-    if row.plant and os.path.exists(path):
+    if row.plant is not None and os.path.exists(path):
         path.unlink()
     test.note(f"{row.pattern}, {harm.__name__}: passed")
 

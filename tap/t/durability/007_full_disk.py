@@ -1,11 +1,14 @@
 #!/usr/bin/python3
 """A state directory whose disk is full for a while: each file that could not be written is written afterwards."""
+import concurrent.futures
 import contextlib
+import shutil
 
 import psycopg2
 
 from pgquorum_tap import damage, main, wait_for
 from pgquorum_tap.by_hand import ByHand
+from pgquorum_tap.cluster import CommandFailed, run
 from pgquorum_tap.damage_table import VICTIM, assert_serves, switch_over_and_back, three_nodes
 from pgquorum_tap.operating import await_promotable
 from pgquorum_tap.power import on_disks
@@ -85,11 +88,53 @@ def the_lists_of_members(_, cluster):
 
 
 def the_files_of_a_start(_, cluster):
-    """The node is closed then, and only another start opens it."""
     cluster.stop(VICTIM)
-    while_full(cluster, lambda: cluster.start(VICTIM))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        starts = []
+        while_full(cluster, lambda: starts.append(pool.submit(cluster.start, VICTIM)))
+        starts[0].result()
+    assert_serves(cluster)
+
+
+def the_sign_of_a_drain(_, cluster):
+    sign, since = cluster.nodes[VICTIM].state / "drained", cluster.log_size(VICTIM)
+    in_the_way = sign.with_suffix(".tmp") / "in the way"  # an empty file needs no room
+    in_the_way.mkdir(parents=True)
+    cluster.sql("SELECT system.drain_node(%s)", (VICTIM,))
+    cluster.await_log(VICTIM, "drained.tmp", since)
+    shutil.rmtree(in_the_way.parent)
+    wait_for(sign.exists, "the sign is written")
+    cluster.sql("SELECT system.undrain_node(%s)", (VICTIM,))
+    assert_serves(cluster)
+
+
+def the_orders_of_a_repair(_, cluster):
+    since = cluster.log_size(VICTIM)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        while_full(cluster, lambda: pool.submit(cluster.sql, "SELECT system.reinitialize_node(%s)", (VICTIM,)))
+    cluster.await_log(VICTIM, "was rebuilt from the primary", since)
+    assert_serves(cluster)
+
+
+def the_files_of_a_join(_, cluster):
     cluster.stop(VICTIM)
-    cluster.start(VICTIM)
+    cluster.sql("SELECT system.remove_member(%s)", (VICTIM,))
+    cluster.now_members(set(cluster.members()) - {VICTIM})
+    node = cluster.nodes[VICTIM]
+    run("find", node.data, node.state, "-mindepth", "1", "-delete")
+
+    def refusal():
+        try:
+            ByHand.join(cluster, VICTIM)
+        except CommandFailed as failure:
+            return str(failure)
+        raise AssertionError("the node has joined")
+    with damage.full(cluster.state_disk):
+        said = refusal()
+    assert NO_SPACE in said and str(node.state) in said, said
+    assert "pgquorum cluster remove" in refusal()
+    cluster.sql("SELECT system.remove_member(%s)", (VICTIM,))
+    ByHand.join(cluster, VICTIM)
     assert_serves(cluster)
 
 
@@ -103,4 +148,4 @@ def the_files_of_the_data_directory(_, cluster):
 
 
 main(the_mark, the_raft_log_and_its_snapshots, the_pledge, the_files_of_a_start, the_files_of_the_data_directory,
-     the_lists_of_members, shared=nodes_on_disks)
+     the_sign_of_a_drain, the_orders_of_a_repair, the_files_of_a_join, the_lists_of_members, shared=nodes_on_disks)

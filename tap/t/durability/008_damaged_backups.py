@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Damaged backups: a restore has the right rows, or fails and leaves no data directory."""
 from pgquorum_tap import damage, main
-from pgquorum_tap.backup import BackedUp, query_copy
+from pgquorum_tap.backup import BackedUp, error_of, query_copy
 from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.power import on_disks
 
@@ -26,7 +26,7 @@ def a_backup_file(_, cluster):
         harm(file)
         done = pgquorum("restore", "--input", file, "--target", data, check=False)
         assert done.returncode != 0 and not data.exists(), done
-        assert (str(file) if harm is damage.remove else "restore another backup file") in done.stderr, done.stderr
+        assert str(file) in done.stderr and (harm is damage.remove or "restore another backup file" in done.stderr), done.stderr
         file.write_bytes(whole)
     pgquorum("restore", "--input", file, "--target", data)
     assert query_copy(data, cluster.account, COUNT) == [(100,)]
@@ -46,4 +46,19 @@ def a_file_of_the_newest_backup_in_a_repository(_, cluster):
         assert cluster.restored("latest", COUNT) == [(101,)], harm.__name__
 
 
-main(a_backup_file, a_file_of_the_newest_backup_in_a_repository, shared=one_node)
+def a_repository_is_full_for_a_while(_, cluster):
+    cluster.repository = cluster.add_disk("repository") / "stanzas"
+    cluster.reading = ["--repository", cluster.repository]
+    cluster.configure()
+    rows = cluster.value(COUNT)
+    with damage.full(cluster.disks["repository"]):
+        cluster.sql("INSERT INTO ledger VALUES (102); SELECT pg_switch_wal()")
+        refusal = error_of(cluster.backup, "full").pgerror
+        assert "No space left on device" in refusal and str(cluster.repository) in refusal, refusal
+    cluster.archive_all()
+    assert cluster.restored("latest", COUNT) == [(rows + 1,)]
+    cluster.backup("full")
+    cluster.await_status("ok")
+
+
+main(a_backup_file, a_file_of_the_newest_backup_in_a_repository, a_repository_is_full_for_a_while, shared=one_node)
