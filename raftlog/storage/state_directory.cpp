@@ -161,12 +161,14 @@ Status StateDirectory::NoteNewestSegment(uint64_t sequence) {
   const auto path = [this](uint64_t segment) {
     return JoinPath(path_, std::string(kNewestPrefix) + SegmentName(segment));
   };
-  const uint64_t former = std::exchange(newest_segment_, sequence);
-  const Status renamed =
-      former == 0 ? Status::Error(kErrFileMissing, "") : fs_.Rename(path(former), path(sequence));
-  return renamed.sqlstate() == kErrFileMissing
-             ? fs_.Open(path(sequence), OpenMode::kCreate).status()
-             : renamed;
+  Status status = fs_.Rename(path(newest_segment_), path(sequence));
+  if (status.sqlstate() == kErrFileMissing) {
+    status = fs_.Open(path(sequence), OpenMode::kCreate).status();
+  }
+  if (status.ok()) {
+    newest_segment_ = sequence;
+  }
+  return status.sqlstate() == kErrDiskFull ? Status::Ok() : status;  // the next write tries again
 }
 
 Status StateDirectory::WriteIdentity() {

@@ -53,7 +53,8 @@ CREATE FUNCTION pgquorum_internal.sync_indexes(target oid) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   t CONSTANT pgquorum_internal.shard_table := (SELECT s FROM pgquorum_internal.shard_table s WHERE relid = target);
-  new jsonb := pgquorum_internal.table_definition(target, t.key) || jsonb_build_object('columns', t.definition -> 'columns');
+  new jsonb := pgquorum_internal.table_definition(target, t.key) - 'row_security'
+    || (SELECT jsonb_object_agg(key, value) FROM jsonb_each(t.definition) WHERE key IN ('columns', 'row_security'));
   old_key CONSTANT text := pgquorum_internal.primary_index(t.definition);
   new_key CONSTANT text := pgquorum_internal.primary_index(new);
 BEGIN

@@ -19,6 +19,8 @@ LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
               ELSE greatest(watermark, now()) END
   FROM pgquorum_internal.shard_binding, pgquorum_internal.shard_identity
   WHERE pg_has_role(session_user, 'pgquorum_shard', 'MEMBER') OR pg_has_role(session_user, 'pg_read_all_data', 'MEMBER')
+    AND ((SELECT rolbypassrls FROM pg_roles WHERE rolname = session_user)
+         OR NOT EXISTS (SELECT FROM pg_class WHERE relrowsecurity AND relowner = 'pgquorum_shard'::regrole))
 $$;
 COMMENT ON FUNCTION system.shard_group_binding() IS 'for pg_dump: which shard group this database is; empty for a role that cannot read the chunks';
 GRANT EXECUTE ON FUNCTION system.shard_group_binding() TO PUBLIC;

@@ -228,7 +228,7 @@ TEST_F(LogStoreTest, AFlippedBitIsNeverTakenForATornTail) {
     Result<std::vector<std::string>> names = fs().List(kDir);
     ASSERT_TRUE(names.ok());
     for (const std::string& name : names.value()) {
-      if (ParseSegmentName(name).value_or(1) != 1) {
+      if (ParseSegmentName(name).value_or(1) != 1 || name.starts_with("newest-")) {
         ASSERT_OK(fs().Remove(JoinPath(kDir, name)));
       }
     }

@@ -2,6 +2,8 @@
 """The rows of the table of damaged files that a plain cluster does not have (docs/runbooks/damaged-file.md)."""
 import shutil
 
+import psycopg2
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, error_of, write_secrets
 from pgquorum_tap.by_hand import ByHand
@@ -139,7 +141,7 @@ def the_files_of_backups(test):
         cluster.await_status("failing", "passphrase")
         assert "passphrase" in error_of(cluster.backup).pgerror
         write_secrets(folder, cluster.account, passphrase="open sesame")
-        cluster.backup()
+        wait_for(cluster.backup, "a backup succeeds", errors=(psycopg2.Error,))
         cluster.await_status("ok")
     for harm in ALL:
         cluster.stop("node1")

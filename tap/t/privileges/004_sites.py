@@ -115,6 +115,8 @@ def a_group_lives_and_ends(test):
             site.read_views()
         one.admin(f"SELECT system.remove_replicated_table('{GROUP}', 'later')",
                   f"SELECT system.remove_replication_site('{GROUP}', 3, force => true)")
+        two.await_true("SELECT count(*) = 0 FROM system.replication_peers WHERE site_id = 3")
+        two.await_true("SELECT count(*) = 0 FROM system.replication_lost_sites")
         two.admin(f"SELECT system.leave_replication_group('{GROUP}')")
         one.admin(f"SELECT system.add_replicated_database('{GROUP}')")
 

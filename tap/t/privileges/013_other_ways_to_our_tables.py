@@ -20,8 +20,10 @@ def chunks_hide_what_their_table_hides(test):
     cluster.sql("""CREATE TABLE patient AS SELECT generate_series(1, 20) AS id; ALTER TABLE patient ENABLE ROW LEVEL SECURITY;
                    SELECT system.distribute_table('patient', 'id', 4)""")
     assert rows_at_the_groups() == 0
+    binding = "SELECT count(*) FROM system.shard_group_binding()"
+    assert Session(cluster.groups["shard1"], user="report")(binding) == [(0,)], "a dump without the rows is no group"
     cluster.sql("ALTER TABLE patient DISABLE ROW LEVEL SECURITY")
-    assert rows_at_the_groups() == 20
+    assert rows_at_the_groups() == 20 and Session(cluster.groups["shard1"], user="report")(binding) == [(1,)]
     cluster.sql("ALTER TABLE patient ENABLE ROW LEVEL SECURITY")
     cluster.sql("SELECT system.move_chunk(min(chunk_id), 'shard2') FROM system.chunks WHERE shard_group = 'shard1'")
     cluster.await_moves()
