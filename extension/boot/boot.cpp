@@ -311,7 +311,8 @@ void LogMembership() {
            Status::Error(sqlstate::kForeignIdentity,
                          "this node is closed: it runs as a standby for administrators only")
                .WithDetail(g_membership->reason)
-               .WithHint(DetachHint()));
+               .WithHint("If a file is damaged or missing, follow docs/runbooks/damaged-file.md. " +
+                         DetachHint()));
   } else if (g_membership->kind == Membership::Kind::kMember) {
     const identity::NodeIdentity& id = g_membership->identity;
     ereport(LOG,

@@ -5,7 +5,7 @@ pgquorum_pure_library(pgquorum_raft_storage
 
 pgquorum_test(raft_log_store_test
   test/log_format_test.cpp test/log_store_crash_test.cpp test/log_store_kill_test.cpp
-  test/log_store_test.cpp test/release_formats_test.cpp test/segment_size_test.cpp
+  test/log_store_test.cpp test/newest_segment_test.cpp test/release_formats_test.cpp test/segment_size_test.cpp
   LIBS pgquorum_raft_storage pgquorum_base_storage_testing)
 pgquorum_test(raft_log_threads_test test/log_store_threads_test.cpp
   LIBS pgquorum_raft_storage pgquorum_base_storage_testing)

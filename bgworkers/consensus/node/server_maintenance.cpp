@@ -5,6 +5,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "base/storage/files.h"
@@ -38,6 +39,14 @@ transport::CertificateInfo ReadOwnCertificate() {
   return info.ok() ? info.value() : transport::CertificateInfo();
 }
 
+// A node that cannot write its pledge takes no part in a failover.
+std::string StateDiskObstacle(const std::string& state_directory) {
+  constexpr std::uintmax_t kNeededBytes = 16384;
+  std::error_code error;
+  const bool full = std::filesystem::space(state_directory, error).available < kNeededBytes;
+  return !error && full ? "the disk of its state directory is full" : "";
+}
+
 }  // namespace
 
 // Configuration, parameters and slots: what would get in the way of a change of the primary.
@@ -64,6 +73,7 @@ void ServerMaintenance::InspectServer(TimeNs now) {
   std::string obstacle =
       FindObstacle(files, server_.postgres(), node_.identity().listen, node_.options().tls);
   obstacle = obstacle.empty() ? keys_.CertificateObstacle() : obstacle;
+  obstacle = obstacle.empty() ? StateDiskObstacle(node_.options().state_directory) : obstacle;
   server_.SetObstacle(obstacle.empty() ? stuck : obstacle);
   server_.SetWarning(FindWarning());
   if (node_.current() && !server_.stopping() &&

@@ -272,17 +272,6 @@ TEST_F(LogStoreTest, ALostMiddleSegmentIsDamage) {
   EXPECT_EQ(store_->log->recovered().last, Index());  // what precedes cannot be attached
 }
 
-TEST_F(LogStoreTest, ALostNewestSegmentIsNotTheEndOfTheLog) {
-  Open();
-  Fill(1, 500, 2);
-  ASSERT_EQ(store_->log->stats().segments, 4u);
-  store_.reset();
-  ASSERT_OK(fs().Remove(Segment(4)));
-  const Status refused = OpenStore(fs()).status();
-  EXPECT_EQ(refused.sqlstate(), kErrDamaged);
-  EXPECT_NE(refused.message().find(Segment(4)), std::string::npos);
-}
-
 TEST_F(LogStoreTest, ACutIsNeverTakenForTheEndOfTheLog) {
   for (const uint64_t size : {0U, 100U, 512U, 4096U, 5000U, 30000U}) {  // the last loses nothing
     Wipe();

@@ -178,7 +178,8 @@ def files_without_row(cluster):
 
 def names_without_row():
     """Of the files that the sources name in constants: not every one is there in a plain cluster."""
-    found = run("grep", "-rhoP", "--include=*.h", "--include=*.cpp", "--exclude-dir=test", r'char k\w*File\[\] = "/?\K[^"/*]+(?=")',
+    found = run("grep", "-rhoP", "--include=*.h", "--include=*.cpp", "--exclude-dir=test",
+                r'char k\w*File\[\] = "/?\K[^"/*]+(?=")',
                 "backup", "bgworkers/consensus", "cli/upgrade", "cluster", "extension/boot", "pgcommon", "transport", "upgrade",
                 cwd=ROOT)
     names = {pattern.rsplit("/", 1)[-1] for pattern in PATTERNS} - {"*"}

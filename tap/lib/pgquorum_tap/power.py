@@ -131,8 +131,10 @@ def blackout(*clusters: "OnDisks", journal: bool = False) -> None:
     _cut([(cluster, name) for cluster in clusters for name in cluster.disks], journal)
     boot_id = clusters[0].directory / f"boot-id-{uuid.uuid4()}"
     boot_id.write_text(f"{uuid.uuid4()}\n")
-    run("umount", "--lazy", BOOT_ID, check=False)  # that of the last blackout
+    unmount = functools.partial(run, "umount", "--lazy", BOOT_ID, check=False)
+    unmount()  # that of the last blackout
     run("mount", "--bind", boot_id, BOOT_ID)
+    clusters[0].on_down(unmount)  # nothing can be mounted over a file that is gone
 
 
 class OnDisks(Cluster):

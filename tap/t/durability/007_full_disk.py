@@ -10,7 +10,7 @@ from pgquorum_tap import damage, main, wait_for
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import CommandFailed, run
 from pgquorum_tap.damage_table import VICTIM, assert_serves, switch_over_and_back, three_nodes
-from pgquorum_tap.operating import await_promotable
+from pgquorum_tap.operating import await_promotable, await_rows
 from pgquorum_tap.power import on_disks
 
 NO_SPACE = "No space left on device"
@@ -58,6 +58,13 @@ def the_raft_log_and_its_snapshots(_, cluster):
     while_full(cluster, change_much)
     assert_serves(cluster)
     switch_over_and_back(cluster)
+
+
+def the_node_is_not_healthy_meanwhile(_, cluster):
+    with damage.full(cluster.state_disk):
+        await_rows(cluster, "SELECT node_id, status FROM system.cluster_health WHERE reason ~ 'state directory is full'",
+                   [(VICTIM, "degraded")])
+    assert_serves(cluster)
 
 
 def the_pledge(_, cluster):
@@ -147,5 +154,6 @@ def the_files_of_the_data_directory(_, cluster):
     assert_serves(cluster)
 
 
-main(the_mark, the_raft_log_and_its_snapshots, the_pledge, the_files_of_a_start, the_files_of_the_data_directory,
-     the_sign_of_a_drain, the_orders_of_a_repair, the_files_of_a_join, the_lists_of_members, shared=nodes_on_disks)
+main(the_mark, the_raft_log_and_its_snapshots, the_node_is_not_healthy_meanwhile, the_pledge, the_files_of_a_start,
+     the_files_of_the_data_directory, the_sign_of_a_drain, the_orders_of_a_repair, the_files_of_a_join, the_lists_of_members,
+     shared=nodes_on_disks)

@@ -71,8 +71,8 @@ def other_damage_loses_commits_but_not_in_silence(_, cluster):
     assert all(directory.exists() for directory in accepted_losses)
     lost = ROWS - cluster.value(COUNT)
     assert lost > 0
-    ((listed, directory),) = cluster.sql("SELECT count(*), wal_directory FROM system.lost_transactions WHERE epoch < 100 GROUP BY 2",
-                                         node=primary)
+    ((listed, directory),) = cluster.sql(
+        "SELECT count(*), wal_directory FROM system.lost_transactions WHERE epoch < 100 GROUP BY 2", node=primary)
     assert listed >= lost and list(pathlib.Path(directory).glob("0*"))
     await_rows(cluster, "SELECT subject FROM system.alerts WHERE state = 'firing' AND value ~ 'lost_transactions'", [(primary,)])
 
