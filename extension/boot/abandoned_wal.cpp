@@ -144,7 +144,7 @@ Status KeepAbandonedWal(const RepairPaths& paths, const identity::Intent& intent
 }
 
 Result<std::string> ReadAbandonedCommits(const std::string& directory) {
-  const Result<std::string> list =
+  Result<std::string> list =
       identity::ReadCheckedFile(directory + "/" + kCommitsFile, kMaxListBytes);
   if (list.ok()) {
     return list;

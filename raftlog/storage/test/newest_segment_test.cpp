@@ -1,4 +1,5 @@
 // Without its newest segment a log would look whole.
+#include "base/storage/errors.h"
 #include "raftlog/storage/test/store_fixture.h"
 
 #include "base/pure.h"
