@@ -72,6 +72,7 @@ def foreign_keys_may_pass_between_owners(_, cluster):
     admin("TRUNCATE a, b, c")
     admin.fails("ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES a;" + recover.replace("')", "', dry_run => true)"), "2BP01")
     assert len(admin(recover)) == 3 and admin("SELECT * FROM a, b, c") == [(1, 1, 1)]
+    admin("SELECT system.flashback_close('name:owners')")  # a node runs only two copies
 
 
 def names_that_users_pick_mean_nothing(test, cluster):
