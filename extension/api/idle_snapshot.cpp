@@ -30,14 +30,26 @@ bool IsOneSystemCall(const PlannedStmt* statement) {
              get_namespace_oid("system", true);
 }
 
+// Each time that PostgreSQL finds one, it leaks a scan of a hash table until the transaction ends,
+// and the hundredth ends the server. So it is not asked again in that transaction.
+bool MayHaveReadyPortal() {
+  static TimestampTz found_in = 0;
+  const TimestampTz transaction = GetCurrentTransactionStartTimestamp();
+  if (found_in != transaction && !ThereAreNoReadyPortals()) {
+    found_in = transaction;
+  }
+  return found_in == transaction;
+}
+
 }  // namespace
 
 void ReleaseIdleSnapshots() {
   // Only a client's own statement runs in a portal without a name. A pipeline may have others open.
   const bool alone = ActivePortal != nullptr && ActivePortal->name[0] == '\0' &&
-                     list_length(ActivePortal->stmts) == 1 && ThereAreNoReadyPortals();
+                     list_length(ActivePortal->stmts) == 1;
   if (RecoveryInProgress() && !IsTransactionBlock() && !IsolationUsesXactSnapshot() && alone &&
-      IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0)))) {
+      IsOneSystemCall(static_cast<const PlannedStmt*>(list_nth(ActivePortal->stmts, 0))) &&
+      !MayHaveReadyPortal()) {
     InvalidateCatalogSnapshot();
     MyProc->xmin = InvalidTransactionId;  // the next snapshot sets it again
     // Replay may have seen the snapshot already, and then waits for this lock.

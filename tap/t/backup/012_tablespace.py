@@ -75,6 +75,16 @@ def foreign_keys_may_pass_between_owners(_, cluster):
     admin("SELECT system.flashback_close('name:owners')")  # a node runs only two copies
 
 
+def a_cursor_may_be_open_during_many_calls(_, cluster):
+    shop = Session(cluster, user="shop")
+    cluster.sql("SELECT system.create_restore_point('held')")
+    shop("BEGIN; DECLARE held CURSOR FOR SELECT 1")
+    for _ in range(150):
+        shop("SELECT system.flashback_open('name:held')")
+    shop("COMMIT; SELECT system.flashback_close('name:held')")
+    assert not [notice for notice in shop.connection.notices if "leaked" in notice]
+
+
 def names_that_users_pick_mean_nothing(test, cluster):
     """To a recovery and to a flashback query: our identifiers, and namesakes of built-in objects on the copy's search_path."""
     sources = ("sql/cluster/flashback.sql", "sql/cluster/recover_tablespace.sql")
@@ -99,5 +109,5 @@ def names_that_users_pick_mean_nothing(test, cluster):
     assert [shop(f"TABLE {table}") for table in tables] == good
 
 
-main(its_tables_get_their_rows_back, foreign_keys_may_pass_between_owners, names_that_users_pick_mean_nothing,
-     shared=with_a_tablespace)
+main(its_tables_get_their_rows_back, foreign_keys_may_pass_between_owners, a_cursor_may_be_open_during_many_calls,
+     names_that_users_pick_mean_nothing, shared=with_a_tablespace)
