@@ -70,6 +70,22 @@ bool KeyDirectory::Learn(std::string_view announcement,
 }
 
 Status KeyDirectory::Save() {
+  const Status list = SaveList();
+  const Status introduction = SaveIntroduction();
+  return list.ok() ? introduction : list;
+}
+
+Status KeyDirectory::SaveIntroduction() {
+  if (introduction_saved_) {
+    return Status::Ok();
+  }
+  Status status = identity::WriteFileDurably(state_directory_ + "/" + identity::kIntroductionFile,
+                                             introduction_);
+  introduction_saved_ = status.ok();
+  return status;
+}
+
+Status KeyDirectory::SaveList() {
   if (saved_ || !list_) {
     return Status::Ok();
   }
@@ -97,8 +113,8 @@ std::string KeyDirectory::SignedBy(const KeyPair& key) const {
 
 Status KeyDirectory::Introduce(const KeyPair& old_key) {
   introduction_ = SignedBy(old_key);
-  return identity::WriteFileDurably(state_directory_ + "/" + identity::kIntroductionFile,
-                                    introduction_);
+  introduction_saved_ = false;
+  return SaveIntroduction();
 }
 
 std::vector<std::string> KeyDirectory::Announcements(const KeyPair& key) const {

@@ -35,7 +35,7 @@ class KeyDirectory {
   // The announcement must be signed with a key in the list, of a node that `admits` accepts.
   bool Learn(std::string_view announcement, const std::function<bool(failover::NodeId)>& admits);
 
-  // Writes the list and libpq's root certificates, unless they are up to date.
+  // Writes the list, libpq's root certificates and the introduction, unless they are up to date.
   Status Save();
 
   // The list as an announcement. It is unsigned if the key is not usable.
@@ -47,12 +47,15 @@ class KeyDirectory {
 
  private:
   bool Adopt(identity::MemberKeys list);
+  Status SaveList();
+  Status SaveIntroduction();
 
   std::string state_directory_;
   uint64_t cluster_id_;
   std::optional<identity::MemberKeys> list_;
   std::string introduction_;
   bool saved_ = false;
+  bool introduction_saved_ = true;
 };
 
 }  // namespace pgquorum::consensus

@@ -30,6 +30,7 @@ using parameters::Limits;
 constexpr TimeNs kRestartSpacing = 3000 * failover::kMs;
 // How long a node that started with lowered limits may take to become the primary.
 constexpr int64_t kLoweringTimeoutS = 120;
+constexpr TimeNs kEndTrialRetry = 1000 * failover::kMs;
 // Reports are sent with every heartbeat.
 constexpr std::size_t kMaxReportedBytes = 256;
 
@@ -231,8 +232,8 @@ bool ParameterKeeper::PendingRestart() const {
 }
 
 // extension/settings/parameter_boot.cpp has begun it.
-void ParameterKeeper::EndTrial() {
-  if (std::exchange(trial_ended_, true)) {
+void ParameterKeeper::EndTrial(TimeNs now) {
+  if (now < end_trial_at_) {
     return;
   }
   const std::string trial = StateFile(parameters::kTrialFile);
@@ -242,6 +243,7 @@ void ParameterKeeper::EndTrial() {
     status = status.ok() ? identity::RemoveFileDurably(trial) : status;
   }
   LogFailure(status);
+  end_trial_at_ = status.ok() ? failover::kNever : now + kEndTrialRetry;
 }
 
 void ParameterKeeper::RecordPrimaryLimits(const Limits& limits, Timeline timeline,

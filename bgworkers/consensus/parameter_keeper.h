@@ -28,7 +28,7 @@ class ParameterKeeper {
   void Refresh(const ConfigFiles& files);
 
   // The server has come up with the parameters that its start found. Cheap when repeated.
-  void EndTrial();
+  void EndTrial(failover::TimeNs now);
 
   // Records the primary's limits for the next start. True: restart now to adopt them.
   bool FollowPrimary(const failover::ClusterState& cluster, const failover::PeerViews& peers,
@@ -53,7 +53,7 @@ class ParameterKeeper {
   std::optional<failover::RecordStore::Space> written_;
   std::map<std::string, std::string> rejected_;  // name -> why this server cannot take the value
   std::optional<int64_t> stale_reload_;          // time of the last reload before the file changed
-  bool trial_ended_ = false;
+  failover::TimeNs end_trial_at_ = 0;
   std::optional<parameters::Limits> recorded_;
   failover::TimeNs too_low_since_ = 0;
   failover::ParameterReport report_;

@@ -58,7 +58,7 @@ void ServerMaintenance::InspectServer(TimeNs now) {
     return;
   }
   if (server_.postgres().hot_standby_active || !server_.postgres().in_recovery) {
-    parameters_.EndTrial();
+    parameters_.EndTrial(now);
   }
   if (node_.current()) {
     parameters_.Apply(node_.cluster(), server_.facts().boot);

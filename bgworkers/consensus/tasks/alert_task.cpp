@@ -75,16 +75,18 @@ void AlertTask::Load(const TaskHost& host) {
 }
 
 void AlertTask::Save() {
+  Status saved;
   if (engine_->local().empty()) {
     unlink(path_.c_str());
-    return;
+  } else {
+    // Not flushed, because the worker's loop must not wait for the disk. What a power failure
+    // leaves fails its checksum.
+    saved = ReplaceFile(path_, alerts::Encode(engine_->local()), {.durable = false});
   }
-  // Not flushed, because the worker's loop must not wait for the disk. What a power failure leaves
-  // fails its checksum.
-  const Status saved = ReplaceFile(path_, alerts::Encode(engine_->local()), {.durable = false});
-  if (!saved.ok()) {
+  if (unsaved_ || !saved.ok()) {
     Complain(saved.message());
   }
+  unsaved_ = !saved.ok();
 }
 
 void AlertTask::Complain(const std::string& problem) {
@@ -137,7 +139,7 @@ failover::TimeNs AlertTask::Step(const NodeState& state, TaskHost& host) {
 void AlertTask::Carry(const alerts::Engine::Outputs& outputs, const NodeState& state,
                       TaskHost& host) {
   const failover::TimeNs now = state.Now();
-  if (outputs.local_changed) {
+  if (outputs.local_changed || unsaved_) {
     Save();
   }
   for (alerts::Job job : outputs.jobs) {

@@ -39,6 +39,7 @@ class AlertTask : public Task {
   MonitorLink monitor_;
   std::string path_;
   std::string problem_;
+  bool unsaved_ = false;  // the last write of the file has failed
   int64_t started_us_ = 0;
   failover::TimeNs paused_until_ = 0;
   std::map<uint32_t, std::string> targets_;  // of the jobs under way, by claim

@@ -39,7 +39,7 @@ class CallbackTask : public Task {
       Finish(*result);
     }
     told_.finished = next_ == calls_.size();
-    Save(file);  // first, so that the next start makes up for a call that is cut short
+    Save(file, state.Now());  // first, so that the next start makes up for a call that is cut short
     if (!told_.finished && !child_.running()) {
       StartNext(state.cluster.name());
     }
@@ -94,16 +94,18 @@ class CallbackTask : public Task {
     }
   }
 
-  void Save(const std::string& file) {
+  void Save(const std::string& file, TimeNs now) {
     const auto configured = [](const char* name) { return !CallbackSetting(name).empty(); };
-    if (told_ == saved_ ||
+    if (told_ == saved_ || now < save_at_ ||
         !(configured("on_start") || configured("on_role_change") || configured("on_stop"))) {
       return;
     }
-    saved_ = told_;
     if (const Status saved = identity::Save(file, told_); !saved.ok()) {
       LogLine(saved.message());
+      save_at_ = now + kIdleInterval;
+      return;
     }
+    saved_ = told_;
   }
 
   void StartNext(const std::string& cluster) {
@@ -134,6 +136,7 @@ class CallbackTask : public Task {
 
   identity::CallbackState told_;
   identity::CallbackState saved_;
+  TimeNs save_at_ = 0;  // when a write that has failed is tried again
   std::vector<Call> calls_;
   std::size_t next_ = 0;  // the first call that has not ended
   ChildProcess child_;
