@@ -19,8 +19,8 @@ namespace {
 using backup::WorkOrder;
 
 // Not durable: it means nothing once the worker is gone.
-void Publish(const WorkOrder& order, const backup::WorkReport& report) {
-  (void)ReplaceFile(order.report_file, Encode(report), {.durable = false});
+Status Publish(const WorkOrder& order, const backup::WorkReport& report) {
+  return ReplaceFile(order.report_file, Encode(report), {.durable = false});
 }
 
 Status RunJob(const Work& work) {
@@ -98,15 +98,15 @@ void Work::Progress(const std::string& phase, uint32_t percent) const {
   if (phase != report.phase || percent != report.percent) {
     report.phase = phase;
     report.percent = percent;
-    Publish(order, {phase,
-                    percent,
-                    "",
-                    "",
-                    report.result,
-                    false,
-                    {},
-                    report.recovered_to,
-                    report.unchanged_until_us});
+    (void)Publish(order, {phase,
+                          percent,
+                          "",
+                          "",
+                          report.result,
+                          false,
+                          {},
+                          report.recovered_to,
+                          report.unchanged_until_us});
   }
 }
 
@@ -170,7 +170,10 @@ int RunBackupWork() {
                            status.detail() + " " + status.hint())
                        .substr(0, failover::kMaxTextLength);
   }
-  Publish(*order, report);
+  // Without the report the worker has only the output, and must not take the work for done.
+  if (const Status published = Publish(*order, report); !published.ok()) {
+    return ReportError(SystemError(published.message()));
+  }
   return status.ok() ? kExitOk : kExitFailed;
 }
 
