@@ -8,6 +8,7 @@ import subprocess
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.backup import BackedUp, error_of, write_secrets
 from pgquorum_tap.cluster import run
+from pgquorum_tap.damage_table import ALL
 from pgquorum_tap.ports import free_ports
 
 
@@ -58,6 +59,12 @@ def backup_and_restore_through_s3(test):
     for secret, status in (("wrong-secret", "failing"), ("bucket-secret", "ok")):
         write_secrets(folders[1], cluster.account, s3_key_secret=secret)
         cluster.await_status(status)
+    for name in ("s3-key", "s3-key-secret"):
+        for harm in ALL:
+            harm(folders[1] / name)
+            cluster.await_status("failing", "s3-key")
+            write_secrets(folders[1], cluster.account, **{name: (folders[0] / name).read_text()})
+            cluster.await_status("ok")
     assert not any("bucket-secret" in cluster.log_since(node) for node in cluster.nodes)
 
 
