@@ -133,8 +133,8 @@ def a_bad_file_changes_no_node(test, cluster):
 
     def is_refused(sqlstate, text, content):
         refused(sqlstate, text, set_hba, cluster, cluster.account, "node1", content)
-    is_refused("F0000", 'line 4: invalid authentication method "scram"',
-               LDAP.format("s3cret") + OPEN + "host all all all scram\n")
+    secret = "host all nobody all radius radiusservers=127.0.0.1 radiussecrets=s3cret\n"  # not every server has LDAP
+    is_refused("F0000", 'line 4: invalid authentication method "scram"', secret + OPEN + "host all all all scram\n")
     is_refused("55000", "line 1 is for role pgquorum_replicator", "host replication pgquorum_replicator all reject\n" + OPEN)
     is_refused("55000", "line 1 rejects this session", "host all all 0.0.0.0/0 reject\n" + OPEN)
     is_refused("55000", "no line admits this session", "")
