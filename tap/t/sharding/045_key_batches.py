@@ -2,6 +2,7 @@
 """Foreign keys go in batches also with ordinary tables, users' types and partitioned parents."""
 from pgquorum_tap import main
 from pgquorum_tap.sharding import AdminSession
+from pgquorum_tap.tap import Unfit
 from pgquorum_tap.tenants import (EVENTS, KINDS, in_batches, logging_groups, requests, same_error, same_locks,
                                   second_sessions, tickets)
 from pgquorum_tap.twins import Twins
@@ -128,6 +129,8 @@ def keys_may_be_arrays_and_ranges(test, cluster):
 
 
 def only_the_coordinator_may_know_the_equality(test, cluster):
+    if not cluster.value("SELECT count(*) FROM pg_collation WHERE collname = 'en-x-icu'"):
+        raise Unfit("the server has no ICU")
     twins = Twins(cluster, "composer", KINDS + """
         CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
         CREATE TYPE pair AS (a numeric, b text);

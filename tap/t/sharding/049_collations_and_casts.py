@@ -4,11 +4,14 @@ from itertools import product
 
 from pgquorum_tap import main
 from pgquorum_tap.sharding import Sharded
+from pgquorum_tap.tap import Unfit
 from pgquorum_tap.tenants import rows_sent
 from pgquorum_tap.twins import Twins
 
 
 def a_group_uses_the_same_collations(test, cluster):
+    if not cluster.value("SELECT count(*) FROM pg_collation WHERE collname = 'en-x-icu'"):
+        raise Unfit("the server has no ICU")
     twins = Twins(cluster, "collator", """CREATE TABLE words (k int, plain text, s text COLLATE "C", u text COLLATE "en-x-icu");
                   INSERT INTO words SELECT 1, w, w, w FROM unnest('{a, B, c, D}'::text[]) w""", {"words": "k"})
     # The database's own order is unlike that of one column at least.
