@@ -199,11 +199,21 @@ def fails(server, statement, error):
     raise AssertionError(f"{statement}: no error")
 
 
+def cancel_a_backup(server, backup):
+    """A fast machine finishes before the first limit."""
+    for limit in (300, 100, 30, 10):
+        try:
+            server.sql(f"SET statement_timeout = {limit}; SELECT system.fusion_backup('{backup}')")
+        except psycopg2.errors.QueryCanceled:
+            return
+        shutil.rmtree(backup)
+    raise AssertionError("no backup was cancelled")
+
+
 def what_fails_leaves_nothing(server):
     backups = server.directory / "backups"
     before = sorted(os.listdir(backups))
-    fails(server, f"SET statement_timeout = '300ms'; SELECT system.fusion_backup('{backups}/cancelled')",
-          psycopg2.errors.QueryCanceled)
+    cancel_a_backup(server, backups / "cancelled")
     assert "not empty" in fails(server, f"SELECT system.fusion_backup('{backups}/0')", psycopg2.Error)
     assert "is inside" in fails(server, f"SELECT system.fusion_backup('{server.storage}/backup')", psycopg2.Error)
     fails(server, "SELECT system.fusion_backup('relative')", psycopg2.errors.InvalidParameterValue)
