@@ -60,7 +60,10 @@ Status ServeFlashback(const Work& work) {
   work.report.recovered_to = recovery.value().plan().description;
   work.report.unchanged_until_us = recovery.value().plan().unchanged_until_us;
   work.report.result = server.socket_directory();
-  work.Progress(backup::kFlashbackReady, 100);
+  status = work.Announce(backup::kFlashbackReady, 100);
+  if (!status.ok()) {
+    return status;
+  }
   while (server.Runs() && !WasInterrupted()) {
     Pause(std::chrono::milliseconds(200));
   }

@@ -94,19 +94,23 @@ int64_t NowMicroseconds() {
   return duration_cast<microseconds>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
 
+Status Work::Announce(const std::string& phase, uint32_t percent) const {
+  report.phase = phase;
+  report.percent = percent;
+  return Publish(order, {phase,
+                         percent,
+                         "",
+                         "",
+                         report.result,
+                         false,
+                         {},
+                         report.recovered_to,
+                         report.unchanged_until_us});
+}
+
 void Work::Progress(const std::string& phase, uint32_t percent) const {
   if (phase != report.phase || percent != report.percent) {
-    report.phase = phase;
-    report.percent = percent;
-    (void)Publish(order, {phase,
-                          percent,
-                          "",
-                          "",
-                          report.result,
-                          false,
-                          {},
-                          report.recovered_to,
-                          report.unchanged_until_us});
+    (void)Announce(phase, percent);
   }
 }
 

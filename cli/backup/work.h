@@ -18,7 +18,9 @@ struct Work {
   PgBackRest repository;
   backup::WorkReport& report;
 
-  // Publishes the report if this has changed it.
+  // Publishes the report with a phase that the worker waits for.
+  Status Announce(const std::string& phase, uint32_t percent) const;
+  // Publishes the report if this has changed it. The work goes on if that fails.
   void Progress(const std::string& phase, uint32_t percent = 0) const;
   ProgressSink sink() const;
   // Also puts its backups into the report.

@@ -306,6 +306,17 @@ def the_files_of_backups(test, _):
     cluster.await_status("ok")
     assert cluster.restored("latest", "TABLE ledger") == [(7,)]
 
+    # The worker would wait for ever for a copy that cannot say that it is ready.
+    cluster.sql("SELECT pg_create_restore_point('filled')", user=cluster.account)
+    cluster.archive_all()
+    flashback = "SET statement_timeout = '3min'; SELECT system.flashback_open('name:filled')"
+    obstacle = cluster.nodes["node1"].state / "backup/flashback1.report.tmp"
+    (obstacle / "in the way").mkdir(parents=True)
+    assert "flashback1.report" in error_of(cluster.sql, flashback).pgerror
+    shutil.rmtree(obstacle)
+    cluster.sql(flashback)
+    cluster.sql("SELECT system.flashback_close()")
+
 
 def the_orders_of_a_repair(_, cluster):
     since = cluster.log_size(VICTIM)
