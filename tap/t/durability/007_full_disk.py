@@ -310,10 +310,8 @@ def the_files_of_backups(test, _):
     cluster.sql("SELECT pg_create_restore_point('filled')", user=cluster.account)
     cluster.archive_all()
     flashback = "SET statement_timeout = '3min'; SELECT system.flashback_open('name:filled')"
-    obstacle = cluster.nodes["node1"].state / "backup/flashback1.report.tmp"
-    (obstacle / "in the way").mkdir(parents=True)
-    assert "flashback1.report" in error_of(cluster.sql, flashback).pgerror
-    shutil.rmtree(obstacle)
+    with unwritable(cluster, "backup/flashback1.report", "node1"):
+        assert "flashback1.report" in error_of(cluster.sql, flashback).pgerror
     cluster.sql(flashback)
     cluster.sql("SELECT system.flashback_close()")
 
