@@ -101,9 +101,10 @@ void Core::HandlePropose(Message& m) {
   if (TakenBefore(m.from, m.context) && !PGQUORUM_RAFT_BUG(kForwardRunsTwice)) {
     return;  // the first copy is answered
   }
-  if (role_ != Role::kLeader && vote_ == options_.id) {
-    // It may have led this term before a restart, and taken the first copy: silence makes the
-    // outcome unknown, a refusal would say that nothing happened.
+  if (role_ != Role::kLeader) {
+    // Only the leader of a term is asked, so it has led and may have taken the first copy, even if
+    // its disk has forgotten that. Silence makes the outcome unknown, a refusal would say that
+    // nothing happened.
     return;
   }
   Message reply = MessageTo(m.from, MessageKind::kProposeReply);

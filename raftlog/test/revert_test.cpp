@@ -1,6 +1,7 @@
 // A node whose disk was put back to an earlier state, which it cannot see by itself.
 #include <gtest/gtest.h>
 
+#include "raftlog/errors.h"
 #include "raftlog/test/testkit.h"
 
 namespace pgquorum::raft::test {
@@ -61,6 +62,27 @@ TEST(Revert, OneHeartbeatOfAnIdleLeaderRepairsIt) {
     EXPECT_EQ(cluster[3].applied(), cluster[1].log().last());
     EXPECT_EQ(cluster[3].metrics().reverts_noticed, 1U);
   }
+}
+
+// A refusal would tell the proposer that nothing happened.
+TEST(Revert, AFormerLeaderDoesNotRefuseWhatItHadCommitted) {
+  Cluster cluster(3);
+  const ModelDisk image = cluster.Node(1).disk;
+  cluster.Elect(1);
+  cluster[3].Forward(7, EntryType::kCommand, "x");
+  cluster.Pump(3);
+  const Message request = cluster.wire().front();
+  ASSERT_EQ(request.kind, MessageKind::kPropose);
+  cluster.DeliverOne();
+  cluster.Drop([](const Message& m) { return m.kind == MessageKind::kProposeReply; });
+  cluster.Deliver();
+  ASSERT_EQ(cluster.Node(3).applied.back().data, "x");
+  RevertTo(cluster, 1, image);
+  cluster.wire().push_back(request);
+  cluster.Deliver();
+  cluster.TickAll(40);
+  ASSERT_EQ(cluster.Node(3).forwards.size(), 1U);
+  EXPECT_EQ(cluster.Node(3).forwards[0].status.sqlstate(), kErrOutcomeUnknown);
 }
 
 TEST(Revert, ASnapshotRepairsItToo) {
