@@ -217,6 +217,7 @@ class Core {
   void HandleTimeoutNow(const Message& m);
   bool InLease() const;
   bool CanCampaign() const;
+  void StandInIfBlocking(const Message& request);
   bool LogUpToDate(const Message& m) const;
   CandidateRank OwnRank() const;
   bool OutranksCandidate(const Message& m) const;
@@ -328,6 +329,7 @@ class Core {
   uint32_t evidence_ticks_ = 0;          // left in which to retry quickly
   CandidateRank pre_vote_of_;            // granted last
   uint32_t pre_vote_ticks_ = 0;          // left in which nobody of lower rank gets it
+  uint32_t stand_in_ticks_ = 0;          // left in which it campaigns although it is no voter
   uint32_t early_rounds_ = 0;            // of pre-votes, since a leader was heard
   bool refused_ = false;                 // a pre-vote of this round
   uint32_t oldest_write_ticks_ = 0;      // how long the oldest outstanding batch has been waiting

@@ -87,7 +87,18 @@ bool Core::CanCampaign() const {
   bool disk_works =
       options_.disk_stall_ticks == 0 || oldest_write_ticks_ < options_.disk_stall_ticks;
   return fatal_.ok() && fit_ && role_ != Role::kLeader && !refilling() && !installing_ &&
-         !install_wanted_ && disk_works && InCommittedOrLatestVoters();
+         !install_wanted_ && disk_works && (InCommittedOrLatestVoters() || stand_in_ticks_ > 0);
+}
+
+// A candidate may count this learner as a voter by an uncommitted entry that the better log here
+// has replaced. If the other voters need that candidate's vote, only the learner can win. It then
+// hands over like a removed leader (thesis 4.2.2).
+void Core::StandInIfBlocking(const Message& request) {
+  bool diverges =
+      request.log_index > log_.commit() && !log_.Matches(request.log_index, request.log_term);
+  if (!leader_ && diverges && !LogUpToDate(request) && !configuration().voters.empty()) {
+    stand_in_ticks_ = election_timeout_ + options_.election_ticks;
+  }
 }
 
 void Core::BecomeFollower(Term term, NodeId leader) {
@@ -195,6 +206,7 @@ void Core::BecomeLeader() {
   self_vote_sequence_.reset();
   campaign_in_.reset();
   evidence_ticks_ = 0;
+  stand_in_ticks_ = 0;
   election_elapsed_ = 0;
   heartbeat_elapsed_ = 0;
   handover_wait_ = 0;
@@ -273,6 +285,7 @@ void Core::HandleVoteRequest(const Message& m) {
   ++(granted ? metrics_.votes_granted : metrics_.votes_refused);
   if (!granted) {
     Send(std::move(reply));
+    StandInIfBlocking(m);
     if (pre && free_to_vote && !leader_ && role_ == Role::kFollower) {
       CampaignWithin(options_.heartbeat_ticks);  // the log here is better: who asked cannot win
     }
@@ -360,6 +373,7 @@ void Core::TickElection() {
   }
   pre_vote_ticks_ -= pre_vote_ticks_ > 0 ? 1 : 0;
   dead_ticks_ -= dead_ticks_ > 0 ? 1 : 0;
+  stand_in_ticks_ -= stand_in_ticks_ > 0 ? 1 : 0;
   if (evidence_ticks_ > 0 && --evidence_ticks_ == 0) {
     campaign_in_.reset();
   }

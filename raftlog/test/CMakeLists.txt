@@ -7,7 +7,7 @@ pgquorum_test(raftlog_values_test codec_test.cpp force_test.cpp log_terms_test.c
               LIBS raftlog_testkit)
 pgquorum_test(raftlog_paper_test paper_log_test.cpp paper_test.cpp LIBS raftlog_testkit)
 pgquorum_test(raftlog_core_test core_test.cpp election_test.cpp election_time_test.cpp
-              refill_test.cpp replication_test.cpp revert_test.cpp snapshot_due_test.cpp
+              learner_test.cpp refill_test.cpp replication_test.cpp revert_test.cpp snapshot_due_test.cpp
               LIBS raftlog_testkit)
 pgquorum_test(raftlog_scenario_test scenario.cpp scenario_test.cpp LIBS raftlog_testkit)
 pgquorum_test(raftlog_sim_test linearizability_test.cpp sim_test.cpp LIBS pgquorum_raftlog_sim)
