@@ -183,16 +183,42 @@ endfunction()
 # What is installed, and what tests on servers load: without unit tests, simulators and benchmarks.
 add_custom_target(pgquorum_product)
 
+# Leaves it to cmake/core_exports.map which of the target's symbols pgquorum.so shows.
+function(pgquorum_exportable target)
+  set_target_properties(${target} PROPERTIES CXX_VISIBILITY_PRESET default VISIBILITY_INLINES_HIDDEN ON)
+  target_compile_options(${target} PRIVATE -fno-semantic-interposition)
+endfunction()
+
+# Has pgquorum.so forward the SQL functions of these sources to `library` (extension/modules/forwarders.cpp).
+function(pgquorum_forward_functions library)
+  foreach(source IN LISTS ARGN)
+    cmake_path(ABSOLUTE_PATH source NORMALIZE)
+    set_property(GLOBAL APPEND PROPERTY PGQUORUM_FORWARDED ${library}=${source})
+  endforeach()
+endfunction()
+
 # A shared object that the server loads. Everything is hidden but what PGQUORUM_FUNCTION exports.
 # One that is FOR_TESTS is no part of the product: it stays in the build folder of its sources, and is not installed.
+# The CORE also exports what its modules call. It forwards the SQL functions of a library that is FORWARDED.
 function(pgquorum_pg_module target)
-  cmake_parse_arguments(ARG "FOR_TESTS" "" "LIBS" ${ARGN})
+  cmake_parse_arguments(ARG "FOR_TESTS;CORE;FORWARDED" "" "LIBS" ${ARGN})
   add_library(${target} MODULE ${ARG_UNPARSED_ARGUMENTS})
   pgquorum_pg_common(${target})
   set_target_properties(${target} PROPERTIES PREFIX "" OUTPUT_NAME ${target})
-  target_link_options(${target} PRIVATE -Wl,--exclude-libs,ALL -Wl,-z,defs,-z,now -Wl,--unresolved-symbols=ignore-all
-                      -Wl,--version-script=${CMAKE_SOURCE_DIR}/cmake/exports.map)
-  set_target_properties(${target} PROPERTIES LINK_DEPENDS ${CMAKE_SOURCE_DIR}/cmake/exports.map)
+  if(ARG_CORE)
+    set(exports ${CMAKE_SOURCE_DIR}/cmake/core_exports.map)
+    pgquorum_exportable(${target})
+  else()
+    set(exports ${CMAKE_SOURCE_DIR}/cmake/exports.map)
+    target_link_options(${target} PRIVATE -Wl,--exclude-libs,ALL)
+  endif()
+  if(ARG_FORWARDED)
+    pgquorum_forward_functions(${target} ${ARG_UNPARSED_ARGUMENTS})
+  endif()
+  # -Bsymbolic: a module calls its own SQL functions, not the core's forwarders of the same names.
+  target_link_options(${target} PRIVATE -Wl,-z,defs,-z,now,-Bsymbolic -Wl,--unresolved-symbols=ignore-all
+                      -Wl,--version-script=${exports})
+  set_target_properties(${target} PROPERTIES LINK_DEPENDS ${exports})
   target_link_libraries(${target} PRIVATE ${ARG_LIBS})
   if(NOT ARG_FOR_TESTS)
     set_target_properties(${target} PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/modules)

@@ -1,5 +1,4 @@
 // Entry point of the preloaded library.
-#include "extension/fusion/engine/settings.h"
 #include "extension/settings/setting_names.h"
 #include "pgcommon/pg.h"
 
@@ -17,24 +16,20 @@ extern "C" {
 #include "extension/backup/handlers.h"
 #include "extension/boot/boot.h"
 #include "extension/boot/reexec.h"
-#include "extension/member/access_mode.h"
-#include "extension/member/standby_sequences.h"
-#include "extension/fusion/statements/handlers.h"
-#include "extension/hooks/catalog_guard.h"
-#include "extension/hooks/hooks.h"
+#include "extension/guards/handlers.h"
+#include "extension/hooks/events.h"
 #include "extension/member/handlers.h"
 #include "extension/member/member_tls.h"
 #include "extension/member/name_guard.h"
 #include "extension/member/start_guard.h"
 #include "extension/member/stream_compression.h"
 #include "extension/member/subscriber_gate.h"
-#include "extension/replication/handlers.h"
+#include "extension/modules/handlers.h"
+#include "extension/modules/loader.h"
 #include "extension/resources.h"
-#include "extension/router/handlers.h"
 #include "extension/settings/handlers.h"
 #include "extension/settings/parameter_boot.h"
 #include "extension/settings/raft_settings.h"
-#include "extension/sharding/preload/handlers.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
@@ -60,14 +55,11 @@ void _PG_init(void) {
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
   // little else.
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
-    hooks::Capabilities few = {};
-    few.member = hooks::RecoveryHandlers();
+    hooks::Attach(hooks::Part::kMember, hooks::RecoveryHandlers());
     if (IsBinaryUpgrade) {
-      few.settings = hooks::SettingsUpgradeHandlers();
-      few.replication = hooks::ReplicationUpgradeHandlers();
-      few.fusion = hooks::FusionUpgradeHandlers();
+      hooks::Attach(hooks::Part::kSettings, hooks::SettingsUpgradeHandlers());
+      hooks::Attach(hooks::Part::kGuards, guards::UpgradeHandlers());
     }
-    hooks::Install(few);
     return;
   }
   boot::PrepareReexec();
@@ -83,25 +75,18 @@ void _PG_init(void) {
   hooks::PrepareParameters();
   compat::DefaultOriginsToSlots();
   hooks::setting_names::DefineMirrors(member);
+  hooks::Attach(hooks::Part::kGuards, guards::GuardHandlers(member));
+  hooks::Attach(hooks::Part::kApi, hooks::ApiHandlers());
+  hooks::Attach(hooks::Part::kMember, hooks::MemberHandlers(member));
+  hooks::Attach(hooks::Part::kSettings, hooks::SettingsHandlers());
+  hooks::Attach(hooks::Part::kBackup, hooks::BackupHandlers());
+  modules::Prepare(member);
+  modules::AttachHandlers(member);
   resources::RegisterWorkers(member);
-  hooks::Install({.api = hooks::ApiHandlers(),
-                  .member = hooks::MemberHandlers(member),
-                  .settings = hooks::SettingsHandlers(),
-                  .router = hooks::RouterHandlers(member),
-                  .replication = hooks::ReplicationHandlers(),
-                  .sharding = hooks::ShardingHandlers(member),
-                  .fusion = hooks::FusionHandlers(),
-                  .backup = hooks::BackupHandlers()});
   member_tls::Install();
   if (member) {
-    hooks::InstallAccessMode();
-    standby_sequences::Install();
     hooks::InstallNameGuard();
     hooks::InstallSubscriberGate();
     hooks::stream_compression::InstallReceiver();
   }
-  if (member && fusion::server::Configured()) {
-    hooks::WrapFunctionsOfInstance();
-  }
-  hooks::catalog_guard::WrapFunctions();
 }

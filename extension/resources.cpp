@@ -3,8 +3,6 @@
 #include "router/control.h"
 #include "pgcommon/memory_policy.h"
 
-#include "extension/fusion/engine/memory.h"
-#include "extension/fusion/engine/settings.h"
 #include "pgcommon/pg.h"
 
 extern "C" {
@@ -14,7 +12,7 @@ extern "C" {
 #include "utils/varlena.h"
 }
 
-#include "extension/crdt/values.h"
+#include "extension/modules/loader.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/outcome_memory.h"
@@ -42,14 +40,18 @@ constexpr Worker kWorkers[] = {
      "pgquorum_fusion_service_main", Needs::kFusionInCluster, When::kStart},
 };
 
+bool RunsFusion() {
+  return guc::fusion_storage[0] != '\0' && modules::IsActive(modules::Capability::kFusion);
+}
+
 bool Wanted(const Worker& worker, bool member) {
   switch (worker.needs) {
     case Needs::kMember:
       return member;
     case Needs::kFusionAlone:
-      return fusion::server::Configured() && !member;
+      return RunsFusion() && !member;
     case Needs::kFusionInCluster:
-      return fusion::server::Configured() && member;
+      return RunsFusion() && member;
     case Needs::kHttpPort:
       return guc::http_port != 0;
     default:
@@ -102,8 +104,10 @@ void RegisterReplicationManager(const char* database) {
 
 List* ReplicationDatabases() {
   List* databases = NIL;
-  // The setting's check hook has accepted the list.
-  SplitIdentifierString(pstrdup(guc::replication_databases), ',', &databases);
+  if (modules::IsActive(modules::Capability::kMultimaster)) {
+    // The setting's check hook has accepted the list.
+    SplitIdentifierString(pstrdup(guc::replication_databases), ',', &databases);
+  }
   return databases;
 }
 
@@ -158,8 +162,6 @@ void RequestSharedMemory() {
   RequestAddinShmemSpace(shmem::RouterMemorySize());
   RequestAddinShmemSpace(shmem::OutcomeMemorySize());
   RequestAddinShmemSpace(sizeof(sharding::SharedMemory));
-  RequestAddinShmemSpace(crdt_types::SharedMemorySize());
-  RequestAddinShmemSpace(fusion::server::MemoryBytes());
   RequestAddinShmemSpace(replication::server::kSharedBytes);
 }
 

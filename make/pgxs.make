@@ -2,6 +2,7 @@
 # has built, because PGXS has its own idea of `all`, `check` and `clean`.
 EXTENSION = pgquorum
 MODULES = pgquorum pgquorum_worker pgquorum_archive pgquorum_flashback pgquorum_replication pgquorum_publication pgquorum_sharding
+MODULES += pgquorum_router pgquorum_fusion pgquorum_replication_hooks pgquorum_crdt_types pgquorum_sharding_hooks
 MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
 SCRIPTS = pgquorum pgquorum-router pgquorum-vip

@@ -14,6 +14,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::guc {
 
@@ -23,6 +24,7 @@ namespace {
 
 char* g_regular_config_file = nullptr;
 void (*g_next_sighup)(int) = nullptr;
+void (*g_at_reload)() = nullptr;
 
 void ChooseConfigFile(int signal) {
   const int saved_errno = errno;
@@ -46,6 +48,17 @@ void AssignSyncGeneration(int value, void*) {
     FollowConfigFallback();
   }
   shmem::NoteSyncGeneration(static_cast<uint64_t>(value));
+  if (g_at_reload != nullptr) {
+    g_at_reload();
+  }
+}
+
+bool CheckCapabilities(char** value, void**, GucSource) {
+  const bool valid = pgquorum::capabilities::Parse(*value).has_value();
+  if (!valid) {
+    GUC_check_errhint("Use all, or a list of router, fusion, multimaster and sharding.");
+  }
+  return valid;
 }
 
 void AssignSendBufferSize(int value, void*) {
@@ -66,6 +79,10 @@ bool CheckNameList(char** value, void**, GucSource) {
 }
 
 }  // namespace
+
+void CallAtReload(void (*function)()) {
+  g_at_reload = function;
+}
 
 void Define() {
 #include "settings_calls.inc"

@@ -8,4 +8,8 @@ namespace pgquorum::guc {
 // Defines every setting and reserves the prefix. Called once, from _PG_init.
 void Define();
 
+// Each process of a member calls `function` when it reads the configuration again. It must not
+// raise.
+void CallAtReload(void (*function)());
+
 }  // namespace pgquorum::guc

@@ -8,8 +8,9 @@ namespace pgquorum::replication::server {
 inline constexpr std::size_t kSpoolStateBytes = 2048;
 inline constexpr std::size_t kEntryHintsBytes = (std::size_t{1} << 20) + 1024;
 inline constexpr std::size_t kStreamStatusBytes = std::size_t{400} << 10;
+inline constexpr std::size_t kClockBytes = 8;
 inline constexpr std::size_t kSharedBytes =
-    kSpoolStateBytes + kEntryHintsBytes + kStreamStatusBytes;
+    kClockBytes + kSpoolStateBytes + kEntryHintsBytes + kStreamStatusBytes;
 
 }  // namespace pgquorum::replication::server
 

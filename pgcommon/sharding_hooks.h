@@ -1,5 +1,5 @@
-// How the preloaded library and the module of distributed tables call each other. The module links
-// libpq, so a process loads it only on first use.
+// How the handlers of distributed tables (extension/sharding/hooks) and the rest of their code call
+// each other. That module links libpq, so a process loads it only on first use.
 #pragma once
 
 #include "pgcommon/pg.h"
@@ -82,7 +82,7 @@ struct ModuleHooks {
   void (*on_subtransaction)(SubXactEvent);
 };
 
-// The preloaded library's, under the rendezvous variable kModule.
+// The handlers', under the rendezvous variable kModule.
 struct Bridge {
   const char* version;
   void (*refuse_writes)();

@@ -2,8 +2,8 @@
 # loads the decoder.
 if(NOT PGQUORUM_PURE_ONLY)
   file(GLOB SOURCES CONFIGURE_DEPENDS *.cpp apply/*.cpp capture/*.cpp ddl/*.cpp launcher/*.cpp metadata/*.cpp remote/*.cpp send/*.cpp)
-  pgquorum_pg_module(pgquorum_replication ${SOURCES}
-                     LIBS pgquorum_pgcommon pgquorum_replication_change pgquorum_replication_keyless
+  pgquorum_pg_module(pgquorum_replication FORWARDED ${SOURCES}
+                     LIBS pgquorum_folds pgquorum_pgcommon pgquorum_replication_change pgquorum_replication_keyless
                           pgquorum_spool pgquorum_base pgquorum_remote pgquorum_shmem)
 endif()
 add_subdirectory(publication)

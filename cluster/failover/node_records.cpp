@@ -39,12 +39,20 @@ std::map<std::string, std::string> TagsOf(const ClusterState& cluster, NodeId no
   return tags;
 }
 
+std::string MissingModules(const ClusterState& cluster, NodeId node) {
+  const Record* record = cluster.records().Find(kMissingModuleSpace, NodeKey(node));
+  return record == nullptr ? "" : "it lacks a capability that the cluster uses: " + record->value;
+}
+
 std::string WhyExcluded(const ClusterState& cluster, NodeId node) {
   if (const Member* member = cluster.FindMember(node); member != nullptr && !member->info.voting) {
     return "it is an observer";
   }
   if (std::string barred = WhyBarred(cluster, node); !barred.empty()) {
     return barred;
+  }
+  if (std::string missing = MissingModules(cluster, node); !missing.empty()) {
+    return missing;
   }
   if (IsDrained(cluster, node)) {
     return "it is drained";

@@ -14,6 +14,9 @@ inline constexpr char kFenceSpace[] = "fence";
 inline constexpr char kDrainSpace[] = "drain";
 // Keys are NodeKey(node, tag). Boolean tags are stored as "true" or "false".
 inline constexpr char kTagSpace[] = "tag";
+// With the key NodeKey(node): the capabilities that the cluster uses and whose modules the node
+// lacks, separated by commas.
+inline constexpr char kMissingModuleSpace[] = "missing_module";
 
 std::string NodeKey(NodeId node);
 std::string NodeKey(NodeId node, std::string_view name);
@@ -25,7 +28,10 @@ bool IsDrained(const ClusterState& cluster, NodeId node);
 std::string TagOf(const ClusterState& cluster, NodeId node, std::string_view tag);
 std::map<std::string, std::string> TagsOf(const ClusterState& cluster, NodeId node);
 
-// Why an administrator has excluded the node from promotion; empty if it may be promoted.
+// Says which modules the node lacks, although the cluster uses them; empty if there is none.
+std::string MissingModules(const ClusterState& cluster, NodeId node);
+
+// Why the node is excluded from promotion, mostly by an administrator; empty if it may be promoted.
 std::string WhyExcluded(const ClusterState& cluster, NodeId node);
 
 }  // namespace pgquorum::failover

@@ -272,7 +272,8 @@ void Fencer::Conclude(const In& in, NodeId node, Fence fence, Out& out) {
 void Fencer::RemoveUnusedRecords(const In& in, Out& out) {
   const ClusterState& cluster = in.view.cluster;
   for (const std::string space :
-       {failover::kFenceSpace, failover::kWatchdogSpace, failover::kDepartureSpace, kAgentSpace}) {
+       {failover::kFenceSpace, failover::kWatchdogSpace, failover::kDepartureSpace, kAgentSpace,
+        failover::kMissingModuleSpace}) {
     for (const auto& [key, record] : cluster.records().InSpace(space)) {
       const auto owns = [&, &key = key](const auto& member) {
         return failover::NodeKey(member.first) == key &&

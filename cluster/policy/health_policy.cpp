@@ -190,6 +190,9 @@ std::string WarningOf(const HealthInputs& in) {
       !problem.empty() && in.cluster.appointment().node == in.node) {
     return "it lacks its virtual IP address: " + problem;
   }
+  if (std::string missing = failover::MissingModules(in.cluster, in.node); !missing.empty()) {
+    return missing;
+  }
   const std::string watchdog = failover::WatchdogProblem(in.cluster, in.node);
   return watchdog.empty() ? in.view->report->warning : "its watchdog is not usable: " + watchdog;
 }

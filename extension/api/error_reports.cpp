@@ -24,7 +24,7 @@ namespace {
 constexpr std::size_t kNowhere = std::string_view::npos;
 
 // Without the extension, schemas with our names are the user's. The catalogs cannot be read while
-// an error is reported, so each statement looks beforehand.
+// an error is reported, so a statement that may run our functions looks beforehand.
 bool g_has_extension = false;
 
 void NoteExtension() {
@@ -113,8 +113,22 @@ void AmendError(ErrorData* error) {
 Handlers ApiHandlers() {
   Handlers handlers = {};
   handlers.report = AmendError;
-  handlers.admit = NoteExtension;
-  handlers.before_plan = [](Query*&, const char*) { NoteExtension(); };
+  // What runs inside a function has a frame of context.
+  handlers.before_plan = [](Query*& /*query*/, const char* /*text*/) {
+    if (error_context_stack != nullptr) {
+      NoteExtension();
+    }
+  };
+  // The list has the functions of a plan that are not built in.
+  handlers.before_query = [](const QueryStart& start) {
+    if (error_context_stack != nullptr || start.query->plannedstmt->invalItems != NIL) {
+      NoteExtension();
+    }
+  };
+  handlers.before_utility = [](UtilityCall& /*call*/) {
+    NoteExtension();
+    return false;
+  };
   return handlers;
 }
 

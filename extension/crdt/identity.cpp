@@ -9,6 +9,8 @@
 
 #include "extension/crdt/values.h"
 #include "pgcommon/guc.h"
+#include "extension/modules/entry.h"
+#include "pgcommon/memory_policy.h"
 
 extern "C" {
 #include "storage/lwlock.h"
@@ -23,6 +25,7 @@ namespace {
 
 using Clock = std::atomic<uint64_t>;
 
+static_assert(sizeof(Clock) <= replication::server::kClockBytes);
 Clock* g_clock = nullptr;
 
 uint64_t NextReading(Clock& clock) {
@@ -36,10 +39,6 @@ uint64_t NextReading(Clock& clock) {
 }
 
 }  // namespace
-
-std::size_t SharedMemorySize() {
-  return MAXALIGN(sizeof(Clock));
-}
 
 void AttachClock() {
   if (g_clock == nullptr) {
@@ -73,3 +72,5 @@ PGQUORUM_FUNCTION(pgquorum_crdt_origin) {
            pgquorum::guc::crdt_incarnation);
   return PointerGetDatum(cstring_to_text(origin));
 }
+
+PGQUORUM_MODULE(nullptr);

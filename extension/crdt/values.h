@@ -58,7 +58,4 @@ Status CheckForeign(crdt::Type type, std::string_view bytes);
 void AttachClock();
 crdt::Author Self();
 
-// Shared memory: the clock that sequences of operations come from.
-std::size_t SharedMemorySize();
-
 }  // namespace pgquorum::crdt_types

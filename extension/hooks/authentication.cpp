@@ -1,4 +1,4 @@
-// Dispatcher of ClientAuthentication_hook.
+// Dispatchers of the start of a session.
 #include "pgcommon/port.h"
 
 extern "C" {
@@ -9,12 +9,14 @@ extern "C" {
 }
 
 #include "extension/hooks/hooks.h"
+#include "pgcommon/compat.h"
 
 namespace pgquorum::hooks {
 
 namespace {
 
 ClientAuthentication_hook_type g_next = nullptr;
+GucStringCheckHook g_next_encoding_check = nullptr;
 
 // The server caches the memberships of the role that it was last asked about. Before the database
 // is chosen they lack pg_database_owner, and the owner would have no rights in the schema public.
@@ -33,14 +35,27 @@ void OnAuthentication(Port* port, int status) {
   EvictCachedMemberships();
 }
 
+// The server sets server_encoding when a process has opened its database. No hook comes as early:
+// a statement is logged, and may fail to parse, before any hook sees it.
+bool OnServerEncoding(char** value, void** extra, GucSource source) {
+  static bool opened = false;
+  if (OidIsValid(MyDatabaseId) && IsTransactionState() && !std::exchange(opened, true)) {
+    Notify<&Handlers::open_database>();
+  }
+  return g_next_encoding_check == nullptr || g_next_encoding_check(value, extra, source);
+}
+
 }  // namespace
 
 void InstallAuthentication() {
-  if (!IsHandled<&Handlers::login>()) {
-    return;
+  if (BecomesHandled<&Handlers::identify, &Handlers::login>()) {
+    g_next = std::exchange(ClientAuthentication_hook, OnAuthentication);
   }
-  g_next = ClientAuthentication_hook;
-  ClientAuthentication_hook = OnAuthentication;
+  if (BecomesHandled<&Handlers::open_database>()) {
+    auto* encoding = reinterpret_cast<config_string*>(
+        const_cast<config_generic*>(compat::FindSetting("server_encoding")));
+    g_next_encoding_check = std::exchange(encoding->check_hook, OnServerEncoding);
+  }
 }
 
 }  // namespace pgquorum::hooks

@@ -11,10 +11,19 @@ extern "C" {
 #include <array>
 #include <vector>
 
+#include "extension/hooks/hooks.h"
+
 namespace pgquorum::hooks {
 namespace {
 
-std::vector<Oid> g_replaced_builtins;
+struct BuiltinWrapper {
+  Oid function;
+  Layer layer;
+  PGFunction* next;
+};
+
+// In the order of their layers.
+std::vector<BuiltinWrapper> g_wrappers;
 
 // The kernel says so, where a store would end the process.
 bool IsWritable(void* entry) {
@@ -50,9 +59,15 @@ F ReplaceEntry(const F& constant, F replacement) {
 
 }  // namespace
 
-PGFunction ReplaceBuiltin(Oid function, PGFunction replacement) {
-  g_replaced_builtins.push_back(function);
-  return ReplaceEntry(fmgr_builtins[fmgr_builtin_oid_index[function]].func, replacement);
+void WrapBuiltin(Oid function, Layer layer, PGFunction wrapper, PGFunction& next) {
+  const auto outer_layers = std::ranges::upper_bound(g_wrappers, layer, {}, &BuiltinWrapper::layer);
+  const auto own = g_wrappers.insert(outer_layers, {function, layer, &next});
+  const auto outer =
+      std::ranges::find(own + 1, g_wrappers.end(), function, &BuiltinWrapper::function);
+  next = outer != g_wrappers.end()
+             ? std::exchange(*outer->next, wrapper)
+             : ReplaceEntry(fmgr_builtins[fmgr_builtin_oid_index[function]].func, wrapper);
+  InstallFunctionLookup();
 }
 
 HeapVacuum ReplaceHeapVacuum(HeapVacuum replacement) {
@@ -60,7 +75,8 @@ HeapVacuum ReplaceHeapVacuum(HeapVacuum replacement) {
 }
 
 bool IsReplacedBuiltin(Oid function) {
-  return std::ranges::count(g_replaced_builtins, function) != 0;
+  return function <= fmgr_last_builtin_oid &&
+         std::ranges::count(g_wrappers, function, &BuiltinWrapper::function) != 0;
 }
 
 }  // namespace pgquorum::hooks

@@ -1,8 +1,10 @@
-// The table of events. Each capability fills in the handlers that it has (its handlers.cpp), and
-// order.cpp states who comes first. Nobody sets a PostgreSQL hook outside this folder.
+// The table of events. The dispatchers of this folder turn PostgreSQL's hooks into events. Each
+// part of pgquorum fills in the handlers that it has (its handlers.cpp), and order.cpp states who
+// comes first. The core's parts do so in the postmaster, and a module when a process loads it.
 //
-// A handler that takes `next` runs around the rest, and must call it. A question is answered with
-// yes if any handler says so. Capabilities reach each other only through this table.
+// A module may be loaded in the middle of a transaction or statement, so its handlers may see the
+// end of something whose start they have missed. A handler that takes `next` runs around the
+// handlers after it, and must call it.
 #pragma once
 
 #include "pgcommon/utility_call.h"
@@ -16,6 +18,7 @@ extern "C" {
 }
 
 #include <array>
+#include <bit>
 
 struct LogicalDecodingContext;
 struct Port;
@@ -27,13 +30,16 @@ namespace pgquorum::hooks {
 struct Login {
   Port& port;
   bool authenticated;
-  bool routed = false;  // a router's, on behalf of a client
+  // A router has logged in on behalf of a client.
+  bool routed = false;
 };
 
 struct QueryStart {
   QueryDesc* query;
-  bool runs;    // not only EXPLAIN
-  bool writes;  // runs, and changes or locks rows
+  // The query is executed, and not only explained.
+  bool runs;
+  // The query runs, and changes or locks rows.
+  bool writes;
 };
 
 inline bool Writes(const QueryDesc* query) {
@@ -41,17 +47,21 @@ inline bool Writes(const QueryDesc* query) {
          query->plannedstmt->rowMarks != NIL;
 }
 
+// The arguments of ExecutorRun(). `once` has no effect from PostgreSQL 18 on.
 struct QueryRun {
   QueryDesc* query;
   ScanDirection direction;
   uint64 count;
-  bool once;  // has no effect from PostgreSQL 18 on
+  bool once;
 };
 
 struct Commit {
-  bool prepares;              // PREPARE TRANSACTION
-  bool needs_gate = false;    // also without a transaction id
-  bool needs_quorum = false;  // also an administrator's: no failover takes its effects back
+  // The transaction ends with PREPARE TRANSACTION.
+  bool prepares;
+  // It must pass the write gate although it has no transaction id.
+  bool needs_gate = false;
+  // It has effects that no failover takes back, so an administrator's needs the quorum too.
+  bool needs_quorum = false;
 
   XactEvent event() const { return prepares ? XACT_EVENT_PRE_PREPARE : XACT_EVENT_PRE_COMMIT; }
 };
@@ -61,141 +71,174 @@ using RunQuery = void (*)(QueryRun);
 using FinishQuery = void (*)(QueryDesc*);
 using RunUtility = void (*)(UtilityCall);
 
-// Function pointers only. Null: the capability has nothing to do.
+// It has only function pointers. A part leaves null what it does not handle.
 struct Handlers {
-  // The server, and its sessions.
+  // The postmaster sizes and creates shared memory, again after each crash of a backend.
   void (*request_memory)();
   void (*create_memory)();
+  // The startup process is about to begin redo.
   void (*before_redo)();
-  void (*before_replay)(XLogReaderState*);  // of a record that may conflict with a lock or pin
-  void (*identify)(Login&);                 // before other libraries' hooks
+  // It is about to replay a record that may conflict with a lock or a buffer pin.
+  void (*before_replay)(XLogReaderState*);
+  // A login has been checked. Other libraries' hooks run between these two events.
+  void (*identify)(Login&);
   void (*login)(const Login&);
-  void (*report)(ErrorData*);  // a message for the server log; must not raise
+  // A session or worker has opened its database, and can read the catalogs for the first time.
+  void (*open_database)();
+  // A message goes to the server log. The handler must not raise.
+  void (*report)(ErrorData*);
 
-  // Before each query, and each utility statement but transaction control.
+  // A query, or a utility statement other than transaction control, is about to start.
   void (*admit)();
 
-  // Queries.
+  // A query is analyzed and planned.
   void (*after_analysis)(ParseState*, Query*);
   void (*before_plan)(Query*&, const char* text);
   PlannedStmt* (*plan)(planner_hook_type next, Query*, const char*, int, ParamListInfo);
   void (*describe_relation)(PlannerInfo*, Oid, RelOptInfo*);
   set_rel_pathlist_hook_type set_paths;
-  void (*before_table_write)(Oid);  // also by COPY
+  // PostgreSQL has allowed a query or COPY to use a relation; the second event is for writes only.
+  void (*check_access)(Oid relation, Oid user, AclMode required);
+  void (*before_table_write)(Oid);
+  // The executor starts, runs and finishes. after_query_start is left out for a mere EXPLAIN.
   void (*before_query)(const QueryStart&);
   void (*start_query)(StartQuery next, QueryDesc*, int flags);
-  void (*after_query_start)(const QueryStart&);  // of one that runs
+  void (*after_query_start)(const QueryStart&);
   void (*run_query)(RunQuery next, QueryRun);
   void (*finish_query)(FinishQuery next, QueryDesc*);
 
-  // Utility statements. True: the handler has carried the statement out, and no other sees it.
+  // A utility statement has come. A handler that carries it out returns true, and no other sees it.
   bool (*take_utility)(Node*);
-  // The PlannedStmts to run in its place, or NIL.
+  // A handler may name PlannedStmts that run in its place. Each then gets the next four events.
   void (*expand_utility)(PlannedStmt*, List*& parts);
   void (*rewrite_utility)(UtilityCall&);
-  bool (*before_utility)(UtilityCall&);  // not for transaction control
+  // Transaction control does not get this event. True means the same as for take_utility.
+  bool (*before_utility)(UtilityCall&);
   void (*run_utility)(RunUtility next, UtilityCall);
   void (*after_utility)(Node*);
-  void (*end_utility)(const UtilityCall&);  // once for all its parts, and as it came
+  // All parts have run. The handler gets the statement as it came.
+  void (*end_utility)(const UtilityCall&);
 
-  // Objects and functions.
+  // PostgreSQL's object_access_hook.
   void (*access_object)(ObjectAccessType, Oid catalog, Oid object, int part);
-  bool (*watches_function)(Oid);  // PostgreSQL does not inline such a function
+  // PostgreSQL looks a function up. If any handler returns true, the function is not inlined, and
+  // each call of it gets the second event.
+  bool (*watches_function)(Oid);
   void (*before_function)(FmgrInfo*);
 
-  // Transactions. The first three come at pre-commit and pre-prepare, and may raise.
+  // A transaction is about to commit or to be prepared. These three may raise.
   void (*check_commit)(const Commit&);
   void (*prepare_commit)(Commit&);
   void (*decide_commit)(const Commit&);
-  void (*end_transaction)(XactEvent);  // also of a parallel worker; must not raise
+  // It has ended, also in a parallel worker. The handler must not raise.
+  void (*end_transaction)(XactEvent);
   void (*subtransaction)(SubXactEvent);
 
-  // Logical decoding, for each WAL record.
+  // Logical decoding reads a WAL record.
   void (*before_decode)(LogicalDecodingContext*, XLogRecordBuffer*);
   void (*after_decode)(LogicalDecodingContext*, XLogRecordBuffer*);
 
-  // What capabilities ask and tell each other.
-  bool (*changes_fusion_tables)();
-  bool (*changes_distributed_tables)();
-  bool (*writes_on_standby)();  // this standby takes writes, for fusion tables
-  bool (*is_open_instance)();
-  void (*changed_page)(Oid table, uint32 block);  // by an update or deletion of a fusion row
-  bool (*is_routed)();
-  bool (*retries_on_primary)();  // a router sends the client's retry to the next primary
-  bool (*serves_primary)();      // the session runs shares of the primary's queries
-  void (*needs_primary)();       // before a refusal; raises if the primary can take over
+  // Any handler that returns true lets the present transaction write although this is a standby.
+  bool (*writes_on_standby)();
+  // The session forgets its values of sequences, for DISCARD or for the next routed client.
   void (*discard_sequences)();
-  void (*drew_value)(Oid sequence, int64);                   // past PostgreSQL's nextval()
-  bool (*find_value)(Oid sequence, int64*);                  // a routed client's currval()
-  void (*set_value)(Oid sequence, int64);                    // past its setval()
-  void (*notifies_for)(const char* channel, uint32 sender);  // a session of another instance
-  void (*listens)();                                         // without the statement
 };
 
-// The handlers of one event, in their order.
-template <typename Handler>
+// Who handles events. The last four are modules.
+enum class Part : uint8_t {
+  kModules,
+  kGuards,
+  kApi,
+  kMember,
+  kSettings,
+  kBackup,
+  kRouter,
+  kReplication,
+  kSharding,
+  kFusion
+};
+
+// Enters a part's handlers for the rest of this process, and sets the hooks that they need.
+void Attach(Part part, const Handlers& handlers);
+
+// The handlers of one event. Each has its place whether it is there or not, so that a module can
+// be attached while the event runs.
 struct Chain {
-  static constexpr std::size_t kCapacity = 5;
-  struct Link {
-    Handler handler;
-    const char* capability;
-  };
-  const char* event = nullptr;
-  std::size_t size = 0;
-  std::array<Link, kCapacity> links = {};
+  static constexpr uint8_t kCapacity = 8;
+  static constexpr uint8_t kEnd = kCapacity;
+  using Handler = void (*)();
+
+  // For each place, and for the end, the first filled place from there on.
+  std::array<uint8_t, kCapacity + 1> first_from = {kEnd, kEnd, kEnd, kEnd, kEnd,
+                                                   kEnd, kEnd, kEnd, kEnd};
+  std::array<Handler, kCapacity> handlers = {};
 };
 
-template <auto kEvent>
-inline Chain<std::remove_reference_t<decltype(std::declval<Handlers&>().*kEvent)>> g_chain;
+inline constexpr std::size_t kEventCount = sizeof(Handlers) / sizeof(Chain::Handler);
+extern std::array<Chain, kEventCount> g_chains;
 
-// For the test of the order: called before each handler.
-inline void (*g_trace)(const char* event, const char* capability) = nullptr;
+// The test of the order sets it, and it is then called before each handler.
+extern void (*g_trace)(std::size_t event, unsigned place);
+
+// The position of an event among the members of Handlers. The compiler makes a constant of it.
+template <auto kEvent>
+[[gnu::always_inline]] inline std::size_t IndexOf() {
+  return std::bit_cast<std::size_t>(kEvent) / sizeof(Chain::Handler);
+}
 
 template <auto kEvent>
-auto HandlerAt(std::size_t position) {
-  if (g_trace != nullptr) {
-    g_trace(g_chain<kEvent>.event, g_chain<kEvent>.links[position].capability);
+[[gnu::always_inline]] inline auto HandlerAt(unsigned place) {
+  if (unlikely(g_trace != nullptr)) {
+    g_trace(IndexOf<kEvent>(), place);
   }
-  return g_chain<kEvent>.links[position].handler;
+  using Handler = std::remove_reference_t<decltype(std::declval<Handlers&>().*kEvent)>;
+  return reinterpret_cast<Handler>(g_chains[IndexOf<kEvent>()].handlers[place]);
 }
 
 template <auto kEvent>
-bool IsHandled() {
-  return g_chain<kEvent>.size > 0;
+[[gnu::always_inline]] inline unsigned FirstPlaceFrom(unsigned place) {
+  return g_chains[IndexOf<kEvent>()].first_from[place];
 }
 
-// Calls each handler. This and the next two hold the error boundary.
-template <auto kEvent, typename... Arguments>
-void Notify(Arguments&&... arguments) {
-  pg::Entry([&] {
-    for (std::size_t i = 0; i < g_chain<kEvent>.size; ++i) {
-      HandlerAt<kEvent>(i)(arguments...);
-    }
-  });
+template <auto kEvent>
+[[gnu::always_inline]] inline bool IsHandled() {
+  return FirstPlaceFrom<kEvent>(0) != Chain::kEnd;
 }
 
-// Calls the handlers until one returns true.
+// Calls the handlers until one returns true. A module that one of them loads gets the event too, if
+// its place comes later. This function and the next two hold the error boundary.
 template <auto kEvent, typename... Arguments>
-bool Any(Arguments&&... arguments) {
-  return pg::Entry([&] {
-    for (std::size_t i = 0; i < g_chain<kEvent>.size; ++i) {
-      if (HandlerAt<kEvent>(i)(arguments...)) {
-        return true;
-      }
-    }
-    return false;
-  });
+[[gnu::always_inline]] inline bool Any(Arguments&&... arguments) {
+  return IsHandled<kEvent>() && pg::Entry([&] {
+           for (unsigned place = FirstPlaceFrom<kEvent>(0); place != Chain::kEnd;
+                place = FirstPlaceFrom<kEvent>(place + 1)) {
+             const auto handler = HandlerAt<kEvent>(place);
+             if constexpr (std::is_void_v<decltype(handler(arguments...))>) {
+               handler(arguments...);
+             } else if (handler(arguments...)) {
+               return true;
+             }
+           }
+           return false;
+         });
+}
+
+// Calls each handler of an event whose handlers return nothing.
+template <auto kEvent, typename... Arguments>
+[[gnu::always_inline]] inline void Notify(Arguments&&... arguments) {
+  Any<kEvent>(arguments...);
 }
 
 // Nests the handlers, the first outermost, around `kInnermost`.
-template <auto kEvent, auto kInnermost, std::size_t kPosition = 0, typename... Arguments>
+template <auto kEvent, auto kInnermost, unsigned kPlace = 0, typename... Arguments>
 std::invoke_result_t<decltype(kInnermost), Arguments...> Around(Arguments... arguments) {
-  if constexpr (kPosition < decltype(g_chain<kEvent>)::kCapacity) {
-    if (kPosition < g_chain<kEvent>.size) {
-      return pg::Entry([&] {
-        return HandlerAt<kEvent>(kPosition)(Around<kEvent, kInnermost, kPosition + 1, Arguments...>,
-                                            arguments...);
-      });
+  if constexpr (kPlace < Chain::kCapacity) {
+    constexpr auto kNext = Around<kEvent, kInnermost, kPlace + 1, Arguments...>;
+    if (FirstPlaceFrom<kEvent>(kPlace) == kPlace) {
+      return pg::Entry([&] { return HandlerAt<kEvent>(kPlace)(kNext, arguments...); });
+    }
+    if (FirstPlaceFrom<kEvent>(kPlace) != Chain::kEnd) {
+      return kNext(arguments...);
     }
   }
   return kInnermost(arguments...);

@@ -48,15 +48,18 @@ void FinishExecutor(QueryDesc* query) {
 }  // namespace
 
 void InstallExecutor() {
-  if (!IsHandled<&Handlers::before_query>()) {
-    return;
+  if (BecomesHandled<&Handlers::admit, &Handlers::before_query, &Handlers::start_query,
+                     &Handlers::after_query_start>()) {
+    g_next = std::exchange(ExecutorStart_hook, OnStart);
   }
-  g_next = ExecutorStart_hook;
-  ExecutorStart_hook = OnStart;
-  g_next_run = ExecutorRun_hook;
-  ExecutorRun_hook = OnRun;
-  g_next_finish = ExecutorFinish_hook;
-  ExecutorFinish_hook = Around<&Handlers::finish_query, FinishExecutor, 0, QueryDesc*>;
+  if (BecomesHandled<&Handlers::run_query>()) {
+    g_next_run = ExecutorRun_hook;
+    ExecutorRun_hook = OnRun;
+  }
+  if (BecomesHandled<&Handlers::finish_query>()) {
+    g_next_finish = ExecutorFinish_hook;
+    ExecutorFinish_hook = Around<&Handlers::finish_query, FinishExecutor, 0, QueryDesc*>;
+  }
 }
 
 }  // namespace pgquorum::hooks

@@ -16,7 +16,7 @@ void OnLog(ErrorData* error) {
 }  // namespace
 
 void InstallLog() {
-  if (IsHandled<&Handlers::report>()) {
+  if (BecomesHandled<&Handlers::report>()) {
     g_next_log = emit_log_hook;
     emit_log_hook = OnLog;
   }

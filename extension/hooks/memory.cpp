@@ -32,7 +32,7 @@ void OnStartup() {
 }  // namespace
 
 void InstallMemory() {
-  if (!IsHandled<&Handlers::create_memory>()) {
+  if (!BecomesHandled<&Handlers::request_memory, &Handlers::create_memory>()) {
     return;
   }
   g_next_request = shmem_request_hook;

@@ -1,5 +1,5 @@
 // Dispatchers of object_access_hook, needs_fmgr_hook and fmgr_hook.
-#include "extension/hooks/catalog_guard.h"
+#include "extension/hooks/builtin_table.h"
 #include "extension/hooks/hooks.h"
 
 namespace pgquorum::hooks {
@@ -14,14 +14,12 @@ void OnAccess(ObjectAccessType access, Oid catalog, Oid object, int part, void* 
   if (g_next != nullptr) {
     g_next(access, catalog, object, part, argument);
   }
-  if (access == OAT_NAMESPACE_SEARCH) {
-    catalog_guard::CheckSchemaLookup(object);
-  }
   Notify<&Handlers::access_object>(access, catalog, object, part);
 }
 
+// Compiled expressions would call a replaced built-in function by its symbol, past the wrappers.
 bool NeedsHook(Oid function) {
-  return (g_next_needs != nullptr && g_next_needs(function)) ||
+  return (g_next_needs != nullptr && g_next_needs(function)) || IsReplacedBuiltin(function) ||
          Any<&Handlers::watches_function>(function);
 }
 
@@ -36,16 +34,22 @@ void OnCall(FmgrHookEventType event, FmgrInfo* function, Datum* state) {
 
 }  // namespace
 
+void InstallFunctionLookup() {
+  static bool installed = false;
+  if (!std::exchange(installed, true)) {
+    g_next_needs = std::exchange(needs_fmgr_hook, NeedsHook);
+  }
+}
+
 void InstallObjectAccess() {
-  if (IsHandled<&Handlers::access_object>()) {
-    g_next = object_access_hook;
-    object_access_hook = OnAccess;
+  if (BecomesHandled<&Handlers::access_object>()) {
+    g_next = std::exchange(object_access_hook, OnAccess);
   }
   if (IsHandled<&Handlers::watches_function>()) {
-    g_next_needs = needs_fmgr_hook;
-    needs_fmgr_hook = NeedsHook;
-    g_next_call = fmgr_hook;
-    fmgr_hook = OnCall;
+    InstallFunctionLookup();
+  }
+  if (BecomesHandled<&Handlers::before_function>()) {
+    g_next_call = std::exchange(fmgr_hook, OnCall);
   }
 }
 

@@ -6,142 +6,133 @@
 #include <initializer_list>
 
 #include "base/check.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::hooks {
+
+std::array<Chain, kEventCount> g_chains;
+void (*g_trace)(std::size_t event, unsigned place) = nullptr;
+RouterInterface g_router;
+FusionInterface g_fusion;
+ShardingInterface g_sharding;
+
 namespace {
 
-struct Capability {
-  const char* name;
-  const Handlers& handlers;
+using enum Part;
+
+struct EventOrder {
+  const char* name = nullptr;
+  std::size_t size = 0;
+  std::array<Part, Chain::kCapacity> parts = {};
 };
 
-std::size_t g_ordered = 0;
+std::array<EventOrder, kEventCount> g_orders;
 
-template <auto kEvent>
-void Order(const char* event, std::initializer_list<Capability> capabilities) {
-  auto& chain = g_chain<kEvent>;
-  PGQUORUM_CHECK(capabilities.size() <= chain.links.size());
-  chain.event = event;
-  for (const Capability& capability : capabilities) {
-    if (const auto handler = capability.handlers.*kEvent) {
-      chain.links[chain.size++] = {handler, capability.name};
-      ++g_ordered;
-    }
-  }
+void Order(std::size_t event, const char* name, std::initializer_list<Part> parts) {
+  PGQUORUM_CHECK(parts.size() <= Chain::kCapacity);
+  g_orders[event] = {name, parts.size()};
+  std::ranges::copy(parts, g_orders[event].parts.begin());
 }
 
-#define ORDER(event, ...) Order<&Handlers::event>(#event, {__VA_ARGS__})
+#define ORDER(event, ...) Order(IndexOf<&Handlers::event>(), #event, {__VA_ARGS__})
 
-struct Orders {
-  Capability api, member, settings, router, replication, sharding, fusion, backup;
+// kModules loads the modules that an event needs, so it comes before them.
+void OrderSessions() {
+  ORDER(request_memory, kModules, kMember, kFusion);
+  ORDER(create_memory, kModules, kMember, kFusion);  // Fusion reads whether this is a member.
+  ORDER(before_redo, kMember);
+  ORDER(before_replay, kFusion, kRouter);  // Replay does not wait for a lock that it skips.
+  ORDER(identify, kModules, kRouter);
+  ORDER(login, kMember, kGuards, kModules);  // A refused login needs no restrictions.
+  ORDER(open_database, kModules, kGuards, kSettings);
+  ORDER(report, kApi, kSettings, kRouter);  // Secrets are removed from what is left.
+  ORDER(admit, kModules, kMember, kGuards, kSettings);
+  ORDER(writes_on_standby, kSharding, kFusion);
+  ORDER(discard_sequences, kMember, kFusion);
+}
 
-  void OfSessions() const {
-    ORDER(request_memory, member);
-    ORDER(create_memory, member, fusion);  // fusion reads whether the server is a member
-    ORDER(before_redo, member);
-    ORDER(before_replay, fusion, router);  // replay does not wait for a lock that it skips
-    ORDER(identify, router);
-    ORDER(login, member, replication, sharding);  // a refused login needs no restrictions
-    ORDER(report, api, settings, router);         // secrets are removed from what is left
-    ORDER(admit, member, api, settings);
-  }
+void OrderQueries() {
+  ORDER(after_analysis, kSettings, kBackup, kMember, kRouter);
+  ORDER(before_plan, kModules, kApi, kRouter, kFusion, kGuards, kReplication, kMember);
+  // Sharding plans the parts that stay here, and fusion's hint applies to those.
+  ORDER(plan, kSharding, kFusion);
+  ORDER(describe_relation, kSharding, kFusion);
+  ORDER(set_paths, kSharding);
+  ORDER(check_access, kGuards);
+  ORDER(before_table_write, kModules, kReplication, kRouter, kSharding);
+  // The router redirects a write before the gate refuses it. The wait for other sites replaces
+  // the snapshot, so fusion numbers it last.
+  ORDER(before_query, kModules, kApi, kSettings, kRouter, kMember, kGuards, kReplication, kFusion);
+  ORDER(start_query, kSharding, kFusion);
+  ORDER(after_query_start, kSharding, kFusion);
+  ORDER(run_query, kMember, kRouter, kSettings, kSharding, kFusion);  // The latency covers all.
+  ORDER(finish_query, kSharding, kFusion);  // Queued inserts go after the AFTER triggers.
+}
 
-  void OfQueries() const {
-    ORDER(after_analysis, settings, backup, member, router);
-    ORDER(before_plan, api, router, fusion, replication, member);
-    // Sharding plans the parts that stay here, and fusion's hint applies to those.
-    ORDER(plan, sharding, fusion);
-    ORDER(describe_relation, sharding, fusion);
-    ORDER(set_paths, sharding);
-    ORDER(before_table_write, replication, router, sharding);
-    // The router redirects a write before the gate refuses it. The wait for other sites replaces
-    // the snapshot, so fusion numbers it last.
-    ORDER(before_query, settings, router, member, replication, fusion);
-    ORDER(start_query, sharding, fusion);
-    ORDER(after_query_start, sharding, fusion);
-    ORDER(run_query, member, router, settings, sharding, fusion);  // the latency covers everything
-    ORDER(finish_query, sharding, fusion);  // queued inserts go after the AFTER triggers
-  }
+void OrderUtilityStatements() {
+  ORDER(take_utility, kModules, kSharding, kRouter);  // Both modules import snapshots.
+  ORDER(expand_utility, kSettings);
+  ORDER(rewrite_utility, kSettings);
+  // ALTER SYSTEM passes a closed gate, which it may have to repair.
+  ORDER(before_utility, kApi, kSettings, kMember, kGuards, kModules, kReplication, kSharding,
+        kFusion);
+  // Other groups and sites get the statement as the user wrote it; fusion then rewrites it.
+  ORDER(run_utility, kSharding, kMember, kReplication, kFusion);
+  ORDER(after_utility, kSettings, kRouter, kMember);
+  ORDER(end_utility, kRouter);
+  // A call is redirected before it is refused.
+  ORDER(access_object, kGuards, kRouter, kMember, kReplication, kSharding, kFusion);
+  ORDER(watches_function, kRouter, kSharding, kFusion);
+  ORDER(before_function, kRouter, kSharding, kFusion);
+}
 
-  void OfUtilityStatements() const {
-    ORDER(take_utility, sharding, router);  // both import snapshots
-    ORDER(expand_utility, settings);
-    ORDER(rewrite_utility, settings);
-    // ALTER SYSTEM passes a closed gate, which it may have to repair.
-    ORDER(before_utility, settings, member, replication, sharding, fusion);
-    // Other groups and sites get the statement as the user wrote it; fusion then rewrites it.
-    ORDER(run_utility, sharding, member, replication, fusion);
-    ORDER(after_utility, settings, router, member);
-    ORDER(end_utility, router);
-    // Redirected before it is refused.
-    ORDER(access_object, router, member, replication, sharding, fusion);
-    ORDER(watches_function, router, sharding, fusion);
-    ORDER(before_function, router, sharding, fusion);
-  }
-
-  void OfTransactions() const {
-    // Multi-master comes before the gate: it runs SQL and waits for other sites, which must be
-    // interruptible, and it may change rows. An abort rolls its prepared branches back.
-    ORDER(check_commit, replication, router, fusion, sharding);
-    // The gate is the last that may refuse, so that the lease is as fresh as it can be.
-    // The router's marker needs sharding's decision, and may wait, which must be interruptible.
-    ORDER(prepare_commit, sharding, fusion, router, member);
-    // Fusion's commit is durable on shared storage, and a sole writer's in its shard group.
-    ORDER(decide_commit, fusion, sharding, router);
-    // The gate checks the lease once more, when sites and fusion have finished. Shard groups
-    // commit when it has released the signals.
-    ORDER(end_transaction, replication, fusion, member, router, sharding);
-    ORDER(subtransaction, replication, fusion, sharding, router);
-    ORDER(before_decode, replication, member, sharding);  // a refusal need not wait for the quorum
-    ORDER(after_decode, fusion);
-  }
-
-  void OfQuestions() const {
-    ORDER(changes_fusion_tables, fusion);
-    ORDER(changes_distributed_tables, sharding);
-    ORDER(writes_on_standby, sharding, fusion);
-    ORDER(is_open_instance, fusion);
-    ORDER(changed_page, router);
-    ORDER(is_routed, router);
-    ORDER(retries_on_primary, router);
-    ORDER(serves_primary, router);
-    ORDER(needs_primary, router);
-    ORDER(discard_sequences, member, fusion);
-    ORDER(drew_value, router);
-    ORDER(find_value, router);
-    ORDER(set_value, router);
-    ORDER(notifies_for, router);
-    ORDER(listens, fusion);
-  }
-};
+void OrderTransactions() {
+  // Multi-master comes before the gate: it runs SQL and waits for other sites, which must be
+  // interruptible, and it may change rows. An abort rolls its prepared branches back.
+  ORDER(check_commit, kReplication, kRouter, kFusion, kSharding);
+  // The gate is the last that may refuse, so that the lease is as fresh as it can be.
+  // The router's marker needs sharding's decision, and may wait, which must be interruptible.
+  ORDER(prepare_commit, kSharding, kFusion, kRouter, kMember);
+  // Fusion's commit is durable on shared storage, and a sole writer's in its shard group.
+  ORDER(decide_commit, kFusion, kSharding, kMember);
+  // The gate checks the lease once more, when sites and fusion have finished. Shard groups
+  // commit when it has released the signals.
+  ORDER(end_transaction, kReplication, kFusion, kMember, kRouter, kSharding);
+  ORDER(subtransaction, kReplication, kFusion, kSharding, kRouter);
+  ORDER(before_decode, kGuards, kMember, kSharding);  // A refusal need not wait for the quorum.
+  ORDER(after_decode, kFusion);
+}
 
 #undef ORDER
 
-std::size_t CountHandlers(const Capabilities& capabilities) {
-  using Slots = std::array<void (*)(), sizeof(Capabilities) / sizeof(void (*)())>;
-  const auto slots = std::bit_cast<Slots>(capabilities);
-  return slots.size() - static_cast<std::size_t>(std::ranges::count(slots, nullptr));
+void Enter(Part part, std::size_t event, Chain::Handler handler) {
+  const EventOrder& order = g_orders[event];
+  const auto place =
+      static_cast<std::size_t>(std::ranges::find(order.parts, part) - order.parts.begin());
+  // A handler without a place would never run.
+  PGQUORUM_CHECK(place < order.size);
+  Chain& chain = g_chains[event];
+  chain.handlers[place] = handler;
+  for (std::size_t from = 0; from <= place; ++from) {
+    chain.first_from[from] = std::min(chain.first_from[from], static_cast<uint8_t>(place));
+  }
 }
 
 }  // namespace
 
-void Install(const Capabilities& all) {
-  const Orders orders = {{"api", all.api},
-                         {"member", all.member},
-                         {"settings", all.settings},
-                         {"router", all.router},
-                         {"replication", all.replication},
-                         {"sharding", all.sharding},
-                         {"fusion", all.fusion},
-                         {"backup", all.backup}};
-  orders.OfSessions();
-  orders.OfQueries();
-  orders.OfUtilityStatements();
-  orders.OfTransactions();
-  orders.OfQuestions();
-  // A handler without a place would never run.
-  PGQUORUM_CHECK(g_ordered == CountHandlers(all));
-
+void Attach(Part part, const Handlers& handlers) {
+  if (g_orders.front().name == nullptr) {
+    OrderSessions();
+    OrderQueries();
+    OrderUtilityStatements();
+    OrderTransactions();
+  }
+  const auto all = std::bit_cast<std::array<Chain::Handler, kEventCount>>(handlers);
+  for (std::size_t event = 0; event < all.size(); ++event) {
+    if (all[event] != nullptr) {
+      Enter(part, event, all[event]);
+    }
+  }
   InstallMemory();
   InstallAuthentication();
   InstallLog();
@@ -152,6 +143,12 @@ void Install(const Capabilities& all) {
   InstallObjectAccess();
   InstallTransaction();
   InstallResourceManagers();
+}
+
+std::pair<const char*, const char*> NamesOf(std::size_t event, unsigned place) {
+  constexpr std::array kParts = {"modules", "guards", "api",         "member",   "settings",
+                                 "backup",  "router", "replication", "sharding", "fusion"};
+  return {g_orders[event].name, kParts[static_cast<std::size_t>(g_orders[event].parts[place])]};
 }
 
 }  // namespace pgquorum::hooks

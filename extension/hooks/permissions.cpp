@@ -6,7 +6,6 @@ extern "C" {
 #include "miscadmin.h"
 }
 
-#include "extension/hooks/catalog_guard.h"
 #include "extension/hooks/hooks.h"
 #include "pgcommon/compat_executor.h"
 
@@ -20,9 +19,9 @@ bool OnCheckPermissions(auto... arguments) {
   ListCell* cell = nullptr;
   foreach (cell, compat::CheckedPermissions(arguments...)) {
     const auto* entry = static_cast<compat::Permission*>(lfirst(cell));
-    catalog_guard::CheckAccess(entry->relid,
-                               OidIsValid(entry->checkAsUser) ? entry->checkAsUser : GetUserId(),
-                               entry->requiredPerms);
+    Notify<&Handlers::check_access>(
+        entry->relid, OidIsValid(entry->checkAsUser) ? entry->checkAsUser : GetUserId(),
+        entry->requiredPerms);
     // SELECT … FOR UPDATE needs ACL_UPDATE too.
     if ((entry->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || entry->updatedCols != nullptr) {
       Notify<&Handlers::before_table_write>(entry->relid);
@@ -34,7 +33,7 @@ bool OnCheckPermissions(auto... arguments) {
 }  // namespace
 
 void InstallPermissions() {
-  if (!IsHandled<&Handlers::before_table_write>()) {
+  if (!BecomesHandled<&Handlers::check_access, &Handlers::before_table_write>()) {
     return;
   }
   g_next_check = ExecutorCheckPerms_hook;

@@ -51,17 +51,17 @@ void OnPaths(PlannerInfo* root, RelOptInfo* rel, Index index, RangeTblEntry* ent
 }  // namespace
 
 void InstallPlanner() {
-  if (IsHandled<&Handlers::before_plan>()) {
-    g_next_analyze = post_parse_analyze_hook;
-    post_parse_analyze_hook = OnAnalyzed;
-    g_next_planner = planner_hook;
-    planner_hook = OnPlan;
-    g_next_paths = set_rel_pathlist_hook;
-    set_rel_pathlist_hook = OnPaths;
+  if (BecomesHandled<&Handlers::after_analysis>()) {
+    g_next_analyze = std::exchange(post_parse_analyze_hook, OnAnalyzed);
   }
-  if (IsHandled<&Handlers::describe_relation>()) {
-    g_next_relation = get_relation_info_hook;
-    get_relation_info_hook = OnRelation;
+  if (BecomesHandled<&Handlers::before_plan, &Handlers::plan>()) {
+    g_next_planner = std::exchange(planner_hook, OnPlan);
+  }
+  if (BecomesHandled<&Handlers::describe_relation>()) {
+    g_next_relation = std::exchange(get_relation_info_hook, OnRelation);
+  }
+  if (BecomesHandled<&Handlers::set_paths>()) {
+    g_next_paths = std::exchange(set_rel_pathlist_hook, OnPaths);
   }
 }
 

@@ -6,6 +6,7 @@
 #include "extension/hooks/hooks.h"
 
 extern "C" {
+#include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "replication/decode.h"
 }
@@ -43,18 +44,19 @@ void OnReplay(XLogReaderState* record) {
 }  // namespace
 
 void InstallResourceManagers() {
-  if (IsHandled<&Handlers::before_redo>()) {
+  if (BecomesHandled<&Handlers::before_redo>()) {
     g_next_redo_start = RmgrTable[RM_XACT_ID].rm_startup;
     RmgrTable[RM_XACT_ID].rm_startup = OnRedoStart;
   }
-  if (IsHandled<&Handlers::before_replay>()) {
+  if (BecomesHandled<&Handlers::before_replay>()) {
     for (const auto id :
          {RM_STANDBY_ID, RM_HEAP2_ID, RM_BTREE_ID, RM_HASH_ID, RM_SMGR_ID, RM_XLOG_ID}) {
       g_replayers[id] = RmgrTable[id].rm_redo;
       RmgrTable[id].rm_redo = OnReplay;
     }
   }
-  if (!IsHandled<&Handlers::before_decode>() && !IsHandled<&Handlers::after_decode>()) {
+  if (!XLogLogicalInfoActive() ||
+      !BecomesHandled<&Handlers::before_decode, &Handlers::after_decode>()) {
     return;
   }
   for (int id = 0; id <= RM_MAX_ID; ++id) {

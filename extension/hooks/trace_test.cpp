@@ -1,6 +1,6 @@
 // Entry for the test of the order of events (regress/sql/event_order.sql declares it; the
 // extension's SQL does not).
-#include "extension/hooks/events.h"
+#include "extension/hooks/hooks.h"
 
 extern "C" {
 #include "utils/builtins.h"
@@ -12,9 +12,10 @@ namespace {
 char g_traced[16384];
 
 // What does not fit is cut off: a handler's caller may be unable to allocate or raise.
-void TraceHandler(const char* event, const char* capability) {
+void TraceHandler(std::size_t event, unsigned place) {
+  const auto [name, part] = NamesOf(event, place);
   const std::size_t used = strlen(g_traced);
-  snprintf(g_traced + used, sizeof(g_traced) - used, "%s %s\n", event, capability);
+  snprintf(g_traced + used, sizeof(g_traced) - used, "%s %s\n", name, part);
 }
 
 }  // namespace

@@ -23,8 +23,11 @@ void OnSubtransaction(SubXactEvent event, SubTransactionId, SubTransactionId, vo
 }  // namespace
 
 void InstallTransaction() {
-  if (IsHandled<&Handlers::end_transaction>()) {
+  if (BecomesHandled<&Handlers::check_commit, &Handlers::prepare_commit, &Handlers::decide_commit,
+                     &Handlers::end_transaction>()) {
     RegisterXactCallback(OnTransaction, nullptr);
+  }
+  if (BecomesHandled<&Handlers::subtransaction>()) {
     RegisterSubXactCallback(OnSubtransaction, nullptr);
   }
 }

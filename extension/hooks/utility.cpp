@@ -83,7 +83,7 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
 }  // namespace
 
 void InstallUtility() {
-  if (IsHandled<&Handlers::run_utility>() || IsHandled<&Handlers::rewrite_utility>()) {
+  if (BecomesHandled<&Handlers::admit, &Handlers::rewrite_utility, &Handlers::run_utility>()) {
     g_next = ProcessUtility_hook;
     ProcessUtility_hook = OnUtility;
   }

@@ -23,6 +23,7 @@ extern "C" {
 #include "extension/hooks/events.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/shmem.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::commit_gate {
 
@@ -87,8 +88,7 @@ const char* Explain(Verdict verdict) {
   bool known =
       root.node.Read(view) && view.primary_id != 0 && view.primary_id != root.boot.raft_node_id;
   // A router sends the retry to the next primary.
-  bool retry =
-      verdict == Verdict::kSwitchover || hooks::Any<&hooks::Handlers::retries_on_primary>();
+  bool retry = verdict == Verdict::kSwitchover || hooks::g_router.retries_on_primary();
   ereport(ERROR,
           (errcode(retry ? ERRCODE_T_R_SERIALIZATION_FAILURE : ERRCODE_READ_ONLY_SQL_TRANSACTION),
            errmsg("this node may not write now"), errdetail_internal("%s", Explain(verdict)),

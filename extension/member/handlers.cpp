@@ -37,6 +37,7 @@ extern "C" {
 #include "pgcommon/login_setting.h"
 #include "pgcommon/send_buffer.h"
 #include "pgcommon/shmem.h"
+#include "extension/member/commit_order.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -129,6 +130,9 @@ void GatePrepared(RunUtility next, UtilityCall call) {
     return;
   }
   commit_gate::BeginCommit();
+  if (castNode(TransactionStmt, call.statement->utilityStmt)->kind == TRANS_STMT_COMMIT_PREPARED) {
+    commit_order::BeginCommit();
+  }
   bool done = false;
   pg::Finally(
       [&] {
@@ -157,6 +161,14 @@ void GuardObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
   if (access == OAT_FUNCTION_EXECUTE) {
     monitor_guard::CheckFunction(object);
   }
+}
+
+void EndUtility(Node* node) {
+  if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
+                                 castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {
+    Notify<&Handlers::discard_sequences>();
+  }
+  query_latency::NoteWork();
 }
 
 // Without an id, nothing that the transaction wrote to the WAL will be seen by anybody.
@@ -205,10 +217,11 @@ Handlers MemberHandlers(bool member) {
   };
   handlers.access_object = GuardSchema;
   handlers.run_utility = GatePrepared;
-  handlers.after_utility = [](Node*) { query_latency::NoteWork(); };
+  handlers.after_utility = EndUtility;
   handlers.prepare_commit = GateCommit;
   handlers.end_transaction = [](XactEvent event) {
     LeaveGate(event);
+    commit_order::EndCommit();
     ResetAccessMode();
     standby_sequences::EndTransaction();
   };
@@ -217,6 +230,11 @@ Handlers MemberHandlers(bool member) {
     handlers.run_utility = GuardStatement;
     handlers.access_object = GuardObject;
     handlers.before_decode = GateDecoding;
+    handlers.decide_commit = [](const Commit& /*commit*/) {
+      if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
+        commit_order::BeginCommit();
+      }
+    };
   }
   return handlers;
 }

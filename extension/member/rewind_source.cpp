@@ -73,7 +73,7 @@ void FlushWalForTarget(int /*code*/, Datum /*argument*/) {
 }  // namespace
 
 void FilterRewindListing(ParseState* state, Query* query) {
-  if (state->p_sourcetext == nullptr ||
+  if (query->cteList == NIL || state->p_sourcetext == nullptr ||
       strncmp(state->p_sourcetext, kRewindListing, sizeof(kRewindListing) - 1) != 0) {
     return;
   }

@@ -27,6 +27,7 @@ extern "C" {
 #include "pgcommon/guard.h"
 #include "pgcommon/internal_function.h"
 #include "pgcommon/subtransaction.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::standby_sequences {
 namespace {
@@ -82,7 +83,7 @@ int64_t NextValue(Oid sequence, bool checks_privilege) {
   const int64_t value = source->draw(sequence);
   DrawnHere().values[sequence] = value;
   DrawnHere().last = sequence;
-  hooks::Notify<&hooks::Handlers::drew_value>(sequence, value);
+  hooks::g_router.note_drawn_value(sequence, value);
   return value;
 }
 
@@ -145,14 +146,14 @@ Node* ReplaceIdentities(Node* node, void* context) {
 
 }  // namespace
 
-void Install() {
-  hooks::AroundBuiltin<F_NEXTVAL, CallNextValue>();
-  hooks::AroundBuiltin<F_CURRVAL, CurrentValue>();
-  hooks::AroundBuiltin<F_LASTVAL, LastValue>();
-}
-
 void AddSource(Source source) {
   static std::size_t count = 0;
+  if (count == 0) {
+    hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_NEXTVAL, CallNextValue>();
+    hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_CURRVAL, CurrentValue>();
+    hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_LASTVAL, LastValue>();
+    hooks::InstallAccessMode();
+  }
   g_sources.at(count++) = source;
 }
 
@@ -176,14 +177,13 @@ std::optional<int64_t> LastValueOfSession(Oid sequence) {
     return own->second;
   }
   int64 carried = 0;
-  return hooks::Any<&hooks::Handlers::find_value>(sequence, &carried)
-             ? std::optional<int64_t>(carried)
-             : std::nullopt;
+  return hooks::g_router.find_current_value(sequence, &carried) ? std::optional<int64_t>(carried)
+                                                                : std::nullopt;
 }
 
 void NoteSetValue(Oid sequence, int64_t value) {
   DrawnHere().values[sequence] = value;
-  hooks::Notify<&hooks::Handlers::set_value>(sequence, value);
+  hooks::g_router.note_set_value(sequence, value);
 }
 
 Query* RewriteIdentities(Query* query) {

@@ -16,8 +16,7 @@ struct Source {
   int64_t (*draw)(Oid sequence);
 };
 
-// Both in the postmaster of a member.
-void Install();
+// For a module that lets a member's standby write. The first call wraps PostgreSQL's functions.
 void AddSource(Source source);
 
 // Locks it. Otherwise PostgreSQL's function does the work, or says why not.

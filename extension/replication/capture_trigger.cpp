@@ -8,7 +8,6 @@ extern "C" {
 #include "access/table.h"
 #include "catalog/heap.h"
 #include "catalog/namespace.h"
-#include "catalog/partition.h"
 #include "catalog/pg_trigger.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
@@ -22,12 +21,9 @@ extern "C" {
 #include "pgcommon/ask.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "extension/guards/trigger_names.h"
 
 namespace pgquorum::hooks::capture_trigger {
-
-bool IsOurs(const char* trigger) {
-  return trigger != nullptr && std::string_view(trigger).starts_with("zz_pgquorum_");
-}
 
 namespace {
 
@@ -35,20 +31,10 @@ Oid TableNamed(const RangeVar* name) {
   return RangeVarGetRelid(name, NoLock, true);
 }
 
-bool IsInGroup(Oid table) {
-  if (get_rel_relispartition(table)) {
-    List* ancestors = get_partition_ancestors(table);
-    table = ancestors == NIL ? table : llast_oid(ancestors);
-  }
-  return pg::IsInstalled() &&
-         pg::AskAsSuperuser(psprintf("SELECT 1 FROM pgquorum_internal.replicated_table"
-                                     " WHERE relation OPERATOR(pg_catalog.=) '%u'",
-                                     table)) != nullptr;
-}
-
 // If the statement then fails, so does this. With IF EXISTS and no such trigger, it would not.
 void NoteGap(Oid table, const char* trigger) {
-  if (IsOurs(trigger) && guc::replicate_ddl && OidIsValid(get_trigger_oid(table, trigger, true)) &&
+  if (guards::IsOwnTrigger(trigger) && guc::replicate_ddl &&
+      OidIsValid(get_trigger_oid(table, trigger, true)) &&
       OidIsValid(FindInternalFunction("note_capture_gap", 1))) {
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.note_capture_gap('%u')", table));
   }
@@ -64,7 +50,7 @@ List* RestoringCommands(Oid table) {
   SysScanDesc scan = systable_beginscan(triggers, TriggerRelidNameIndexId, true, nullptr, 1, &key);
   while (HeapTuple row = systable_getnext(scan)) {
     const auto* trigger = reinterpret_cast<Form_pg_trigger>(GETSTRUCT(row));
-    if (IsOurs(NameStr(trigger->tgname))) {
+    if (guards::IsOwnTrigger(NameStr(trigger->tgname))) {
       auto* command = makeNode(AlterTableCmd);
       command->subtype = trigger->tgenabled == TRIGGER_DISABLED ? AT_DisableTrig : AT_EnableTrig;
       command->name = pstrdup(NameStr(trigger->tgname));
@@ -86,7 +72,7 @@ PlannedStmt* ProtectFromAlterTable(PlannedStmt* statement) {
     const AlterTableType type = command->subtype;
     all = all || type == AT_DisableTrigAll || type == AT_DisableTrigUser ||
           type == AT_EnableTrigAll || type == AT_EnableTrigUser;
-    named = named || (type == AT_EnableTrig && IsOurs(command->name));
+    named = named || (type == AT_EnableTrig && guards::IsOwnTrigger(command->name));
     if (type == AT_DisableTrig) {
       NoteGap(TableNamed(alter->relation), command->name);
     }
@@ -106,7 +92,7 @@ void NoteDroppedTriggers(const DropStmt* drop) {
   foreach (cell, drop->removeType == OBJECT_TRIGGER ? drop->objects : NIL) {
     List* name = list_copy(lfirst_node(List, cell));  // the table's, then the trigger's
     const char* trigger = strVal(llast(name));
-    if (IsOurs(trigger)) {
+    if (guards::IsOwnTrigger(trigger)) {
       NoteGap(TableNamed(makeRangeVarFromNameList(list_delete_last(name))), trigger);
     }
   }
@@ -135,30 +121,6 @@ void RefuseBypassingTruncate(const TruncateStmt* truncate) {
 }
 
 }  // namespace
-
-bool SkipsStatement(Node* statement, ProcessUtilityContext context) {
-  if (context != PROCESS_UTILITY_TOPLEVEL) {
-    return false;
-  }
-  if (IsA(statement, CreateTrigStmt)) {
-    const auto* create = castNode(CreateTrigStmt, statement);
-    const char* schema = strVal(linitial(create->funcname));
-    const bool dumped = IsOurs(create->trigname) &&
-                        (strcmp(schema, "pgquorum_internal") == 0 || strcmp(schema, "crdt") == 0);
-    const Oid table = dumped ? TableNamed(create->relation) : InvalidOid;
-    return OidIsValid(table) && !IsInGroup(table);
-  }
-  if (IsA(statement, AlterTableStmt)) {
-    const auto* alter = castNode(AlterTableStmt, statement);
-    const auto* command = linitial_node(AlterTableCmd, alter->cmds);
-    const bool dumped = list_length(alter->cmds) == 1 && command->subtype == AT_DisableTrig &&
-                        IsOurs(command->name);
-    const Oid table = dumped ? TableNamed(alter->relation) : InvalidOid;
-    return OidIsValid(table) && !OidIsValid(get_trigger_oid(table, command->name, true)) &&
-           !IsInGroup(table);
-  }
-  return false;
-}
 
 PlannedStmt* Protect(PlannedStmt* statement) {
   Node* node = statement->utilityStmt;

@@ -1,5 +1,5 @@
 // Tools treat the triggers of a replicated table like the application's: they disable them to load
-// rows, and dump them with the table. Neither may change which tables are replicated.
+// rows. That must not change which tables are replicated.
 #pragma once
 
 #include "pgcommon/pg.h"
@@ -10,12 +10,6 @@ extern "C" {
 }
 
 namespace pgquorum::hooks::capture_trigger {
-
-// By the name of the trigger, which may be null.
-bool IsOurs(const char* trigger);
-
-// True for a dump's statement about one of these triggers, if its table is not replicated here.
-bool SkipsStatement(Node* statement, ProcessUtilityContext context);
 
 // The statement to run. ENABLE or DISABLE TRIGGER USER or ALL leaves these triggers as they are.
 // A statement that takes one away by name raises an alert.

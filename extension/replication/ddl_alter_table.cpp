@@ -12,7 +12,7 @@ extern "C" {
 #include "utils/syscache.h"
 }
 
-#include "extension/replication/capture_trigger.h"
+#include "extension/guards/trigger_names.h"
 #include "extension/replication/ddl_classes.h"
 #include "extension/replication/ddl_targets.h"
 #include "extension/replication/replicated_ddl.h"
@@ -26,7 +26,7 @@ bool NamesCaptureTrigger(const AlterTableCmd* command) {
   const AlterTableType type = command->subtype;
   return (type == AT_EnableTrig || type == AT_EnableAlwaysTrig || type == AT_EnableReplicaTrig ||
           type == AT_DisableTrig) &&
-         capture_trigger::IsOurs(command->name);
+         guards::IsOwnTrigger(command->name);
 }
 
 // Each site has its own capture triggers. capture_trigger::Protect() adds subcommands for them to

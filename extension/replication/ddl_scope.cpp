@@ -12,7 +12,7 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
-#include "extension/replication/capture_trigger.h"
+#include "extension/guards/trigger_names.h"
 #include "extension/replication/ddl_alter_table.h"
 #include "extension/replication/ddl_targets.h"
 
@@ -98,7 +98,7 @@ void AddDrop(Scope& scope, const DropStmt* drop) {
   ListCell* cell = nullptr;
   foreach (cell, NamesBesideTemporary(drop)) {
     auto* object = As<Node>(lfirst(cell));
-    if (type == OBJECT_TRIGGER && capture_trigger::IsOurs(strVal(llast(As<List>(object))))) {
+    if (type == OBJECT_TRIGGER && guards::IsOwnTrigger(strVal(llast(As<List>(object))))) {
       scope.local = true;
       continue;
     }
@@ -212,7 +212,7 @@ bool AddRelationStatement(Scope& scope, Node* node) {
       AddRelation(scope, As<IndexStmt>(node)->relation, ShareLock);
       break;
     case T_CreateTrigStmt:
-      if (capture_trigger::IsOurs(As<CreateTrigStmt>(node)->trigname)) {
+      if (guards::IsOwnTrigger(As<CreateTrigStmt>(node)->trigname)) {
         scope.local = true;
       } else {
         AddRelation(scope, As<CreateTrigStmt>(node)->relation, ShareRowExclusiveLock);

@@ -35,37 +35,11 @@ extern "C" {
 #include "pgcommon/extension_presence.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/internal_function.h"
+#include "pgcommon/internal_table.h"
 
 namespace pgquorum::hooks::replicated_ddl {
 
 namespace {
-
-// Only where the extension is installed: elsewhere the schema would be a user's.
-Oid InternalTable(const char* name) {
-  Oid schema = get_namespace_oid("pgquorum_internal", true);
-  return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
-}
-
-// Whether an internal table has a row; with `equal`, one with `value` in its first column.
-bool HasRow(const char* name, RegProcedure equal = InvalidOid, Datum value = 0) {
-  Oid id = InternalTable(name);
-  if (!OidIsValid(id)) {
-    return false;
-  }
-  ScanKeyData key;
-  int keys = OidIsValid(equal) ? 1 : 0;
-  if (keys > 0) {
-    ScanKeyInit(&key, 1, BTEqualStrategyNumber, equal, value);
-  }
-  Relation table = table_open(id, AccessShareLock);
-  Snapshot snapshot = RegisterSnapshot(GetLatestSnapshot());
-  SysScanDesc scan = systable_beginscan(table, InvalidOid, false, snapshot, keys, &key);
-  bool found = HeapTupleIsValid(systable_getnext(scan));
-  systable_endscan(scan);
-  UnregisterSnapshot(snapshot);
-  table_close(table, AccessShareLock);
-  return found;
-}
 
 bool IsShared(Oid schema) {
   const char* name = get_namespace_name(schema);
@@ -120,12 +94,12 @@ Oid SchemaOfExtension(Oid extension) {
 
 // Whether all sites have a table of a replicated schema, although each has its own rows.
 bool HasSharedDefinition(Oid table) {
-  return HasRow("unlogged_table", F_OIDEQ, ObjectIdGetDatum(table)) ||
+  return pg::HasInternalRow("unlogged_table", F_OIDEQ, ObjectIdGetDatum(table)) ||
          OidIsValid(getExtensionOfObject(RelationRelationId, table));
 }
 
 bool ReplicatesSchemas() {
-  return HasRow("replicated_schema") || HasRow("replicates_new_schemas");
+  return pg::HasInternalRow("replicated_schema") || pg::HasInternalRow("replicates_new_schemas");
 }
 
 // One in pg_catalog belongs to the whole database.
@@ -212,7 +186,7 @@ void AddCast(Scope& scope, List* types) {
 }  // namespace
 
 bool IsInGroup() {
-  return HasRow("replication_group");
+  return pg::HasInternalRow("replication_group");
 }
 
 bool IsInGroupFor(Node* statement) {
@@ -222,7 +196,7 @@ bool IsInGroupFor(Node* statement) {
   }
   const bool may_join = guc::replication_databases[0] != '\0';
   const Oid group = may_join && command_tag_event_trigger_ok(CreateCommandTag(statement))
-                        ? InternalTable("replication_group")
+                        ? pg::FindInternalTable("replication_group")
                         : InvalidOid;
   if (OidIsValid(group)) {
     LockRelationOid(group, RowExclusiveLock);
@@ -235,13 +209,13 @@ bool IsInGroupFor(Node* statement) {
 }
 
 bool HasMigrationFunctions() {
-  return OidIsValid(InternalTable("ddl_table"));
+  return OidIsValid(pg::FindInternalTable("ddl_table"));
 }
 
 bool IsReplicatedSchema(const char* name) {
   NameData key;
   namestrcpy(&key, name);
-  return HasRow("replicated_schema", F_NAMEEQ, NameGetDatum(&key));
+  return pg::HasInternalRow("replicated_schema", F_NAMEEQ, NameGetDatum(&key));
 }
 
 Oid ReplicatedRoot(Oid relation) {
@@ -265,7 +239,7 @@ void AddDatabase(Scope& scope) {
 
 void AddNewSchema(Scope& scope, const char* name) {
   bool shared = ReplicatesSchemas();
-  if (shared && !OidIsValid(InternalTable("replicates_new_schemas"))) {
+  if (shared && !OidIsValid(pg::FindInternalTable("replicates_new_schemas"))) {
     ereport(WARNING, (errmsg("schema \"%s\" is created at this site only", name),
                       errhint("Run ALTER EXTENSION pgquorum UPDATE at every site.")));
     shared = false;
@@ -431,8 +405,8 @@ bool IsTemporaryType(const TypeName* name) {
 }
 
 bool IsSpreadSequence(const RangeVar* name) {
-  return HasRow("replicated_sequence", F_OIDEQ,
-                ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
+  return pg::HasInternalRow("replicated_sequence", F_OIDEQ,
+                            ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
 }
 
 }  // namespace pgquorum::hooks::replicated_ddl

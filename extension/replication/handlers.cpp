@@ -1,23 +1,24 @@
-#include "extension/replication/handlers.h"
+// The entry of multi-master's handlers: what the sessions of a site do about schema changes,
+// sequences and read levels. Capturing and applying rows needs libpq and is in
+// pgquorum_replication, to which the events of transactions are passed on once a process has loaded
+// it.
+#include "extension/hooks/events.h"
 
 extern "C" {
-#include "access/xlog.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
 }
 
+#include "extension/modules/entry.h"
 #include "extension/replication/capture_trigger.h"
 #include "extension/replication/ddl_no_op.h"
 #include "extension/replication/ddl_scope.h"
 #include "extension/replication/own_setval.h"
 #include "extension/replication/read_level.h"
 #include "extension/replication/replicated_ddl.h"
-#include "extension/replication/replication_login.h"
 #include "extension/replication/schema_change.h"
 #include "extension/replication/seed_values.h"
 #include "extension/replication/trigger_writes.h"
-#include "extension/replication/unpublished_catalog.h"
-#include "pgcommon/ask.h"
 #include "pgcommon/branch_origin.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/guc.h"
@@ -34,20 +35,8 @@ void TellSite(XactEvent event) {
   }
 }
 
-void RestrictLogin(const Login& login) {
-  if (login.authenticated && !login.routed) {
-    replication_login::Prepare(login.port);
-  }
-  if (login.authenticated) {
-    replication_login::RestrictDecoding(login.port);
-  }
-}
-
 bool ProtectCapture(UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
-  if (capture_trigger::SkipsStatement(node, call.context)) {
-    return true;
-  }
   call.statement = capture_trigger::Protect(call.statement);
   if (IsA(node, CopyStmt)) {
     read_level::BeforeCopy(castNode(CopyStmt, node));
@@ -74,41 +63,15 @@ void RunAtSites(RunUtility next, UtilityCall call) {
 }
 
 void RewriteForReplication(Query*& query, const char* /*text*/) {
-  unpublished_catalog::HideTables(query);
-  if (guc::replication_databases[0] != '\0') {
-    own_setval::ReplaceCalls(query);
-    trigger_writes::SkipIfApplying(query);
-    query = seed_values::ReplaceDraws(query);
-  }
+  own_setval::ReplaceCalls(query);
+  trigger_writes::SkipIfApplying(query);
+  query = seed_values::ReplaceDraws(query);
 }
 
-// pg_upgrade queries each database of the old server before it changes anything.
-void RefuseUpgradeOfSite(const QueryStart& /*start*/) {
-  static bool checked = false;
-  if (!checked && pg::IsInstalled() && replicated_ddl::IsInGroup()) {
-    ereport(ERROR,
-            (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-             errmsg("pg_upgrade cannot upgrade a multi-master site"),
-             errdetail("It discards the site's commit timestamps and replication positions."),
-             errhint("Join a site of the new version instead, or call "
-                     "system.leave_replication_group() first.")));
-  }
-  checked = true;
-}
-
-}  // namespace
-
-Handlers ReplicationUpgradeHandlers() {
-  Handlers handlers = {};
-  handlers.before_query = RefuseUpgradeOfSite;
-  return handlers;
-}
-
-Handlers ReplicationHandlers() {
+void AttachReplication(bool /*member*/) {
   *find_rendezvous_variable(replication::kSiteTransactions) = &g_site;
   Handlers handlers = {};
-  handlers.login = RestrictLogin;
-  if (guc::replication_databases[0] != '\0' || XLogLogicalInfoActive()) {
+  if (guc::replication_databases[0] != '\0') {
     handlers.before_plan = RewriteForReplication;
   }
   handlers.before_table_write = [](Oid table) {
@@ -130,11 +93,10 @@ Handlers ReplicationHandlers() {
       g_site.subtransaction(event);
     }
   };
-  handlers.before_decode = [](LogicalDecodingContext* context, XLogRecordBuffer* record) {
-    replication_login::CheckDecoding(context, record);
-    unpublished_catalog::HideChanges(context);
-  };
-  return handlers;
+  Attach(Part::kReplication, handlers);
 }
 
+}  // namespace
 }  // namespace pgquorum::hooks
+
+PGQUORUM_MODULE(pgquorum::hooks::AttachReplication);

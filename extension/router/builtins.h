@@ -9,8 +9,10 @@
 
 namespace pgquorum::router::server {
 
-using hooks::AroundBuiltin;
-using hooks::IsReplacedBuiltin;
+template <Oid kFunction, Datum (*kWrapper)(PGFunction next, FunctionCallInfo)>
+void AroundBuiltin() {
+  hooks::AroundBuiltin<hooks::Layer::kRouter, kFunction, kWrapper>();
+}
 
 // A result row whose columns differ between the server's versions. It begins with nulls.
 class NamedRow {

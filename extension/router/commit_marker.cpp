@@ -26,6 +26,7 @@ extern "C" {
 #include "pgcommon/outcome_memory.h"
 #include "pgcommon/quorum_flush.h"
 #include "pgcommon/shmem.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -102,9 +103,8 @@ bool CommitEscapes(const hooks::Commit& commit) {
   using hooks::Handlers;
   const bool has_id = TransactionIdIsValid(GetTopTransactionIdIfAny());
   const bool notifies = g_marking->transaction.notifies;
-  const bool sole_shard =
-      !commit.needs_quorum && hooks::Any<&Handlers::changes_distributed_tables>();
-  return commit.prepares || sole_shard || hooks::Any<&Handlers::changes_fusion_tables>() ||
+  const bool sole_shard = !commit.needs_quorum && hooks::g_sharding.has_changes();
+  return commit.prepares || sole_shard || hooks::g_fusion.has_changes() ||
          (has_id && XactLastRecEnd == InvalidXLogRecPtr) ||
          ((has_id || notifies) && commit_gate::SkipsQuorum(commit.needs_quorum));
 }

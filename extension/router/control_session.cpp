@@ -35,6 +35,7 @@ extern "C" {
 #include "pgcommon/login_setting.h"
 #include "pgcommon/sharding_standby.h"
 #include "pgcommon/shmem.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -92,8 +93,8 @@ NodeStatus ReadNodeStatus() {
   status.paused = memory.paused.load();
   status.connection_slots = static_cast<uint32_t>(compat::UnreservedConnections());
   status.vacate = memory.vacate.load();
-  status.instance = hooks::Any<&hooks::Handlers::is_open_instance>() ||
-                    (status.standby && sharding::StandbysCoordinate());
+  status.instance =
+      hooks::g_fusion.is_open_instance() || (status.standby && sharding::StandbysCoordinate());
   status.allowance = AllowanceOfOwnRouter();
   return status;
 }

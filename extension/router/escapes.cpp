@@ -23,6 +23,7 @@ extern "C" {
 #include <string_view>
 
 #include "extension/router/commit_marker.h"
+#include "extension/modules/entry.h"
 
 namespace pgquorum::router::server::escapes {
 namespace {
@@ -53,8 +54,11 @@ constexpr std::string_view kTransactionalLibraries[] = {"autoinc",
                                                         "pg_stat_statements",
                                                         "pgcrypto",
                                                         "pgquorum",
+                                                        "pgquorum_crdt_types",
+                                                        "pgquorum_fusion",
                                                         "pgquorum_publication",
                                                         "pgquorum_replication",
+                                                        "pgquorum_replication_hooks",
                                                         "plpgsql",
                                                         "refint",
                                                         "uuid-ossp"};
@@ -90,7 +94,10 @@ bool EscapesInC(HeapTuple function) {
   char* path = TextOf(function, Anum_pg_proc_probin);
   char* symbol = TextOf(function, Anum_pg_proc_prosrc);
   const char* slash = strrchr(path, '/');
-  const std::string_view library = slash == nullptr ? path : slash + 1;
+  std::string_view library = slash == nullptr ? path : slash + 1;
+  if (const char* module = library == "pgquorum" ? modules::LibraryOf(symbol) : nullptr) {
+    library = module;
+  }
   const bool escapes = std::ranges::count(kTransactionalLibraries, library) == 0 ||
                        HasPrefix(symbol, kEscapingOwnFunctions);
   pfree(path);

@@ -1,14 +1,20 @@
+// The entry of the router's module, which is the server's side of routed sessions. Routers keep
+// pooled sessions here for their clients. The handlers note what a client's statement changes in
+// such a session, and redirect what a standby cannot do. Direct sessions need the module too: their
+// views show routed clients, and their signals and notifications reach them.
 #include "extension/router/proxy_login.h"
 
 #include "extension/router/last_statement.h"
 #include "extension/router/commit_marker.h"
 #include "extension/router/escapes.h"
-#include "extension/router/handlers.h"
 #include "extension/router/hot_pages.h"
 #include "extension/router/notifications.h"
 #include "extension/router/pooled_session.h"
 #include "extension/router/replay_wait.h"
 #include "extension/router/session_sequences.h"
+#include "extension/hooks/interfaces.h"
+#include "extension/hooks/events.h"
+#include "extension/modules/entry.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -33,7 +39,18 @@ void SetMarkerHandlers(Handlers& handlers) {
   handlers.prepare_commit = [](Commit& commit) { router::server::MarkCommit(commit); };
 }
 
-}  // namespace
+void OfferInterface() {
+  namespace server = router::server;
+  g_router = {.is_routed = [] { return server::g_purpose.has_value(); },
+              .retries_on_primary = server::IsPooledWriter,
+              .serves_primary = [] { return server::g_serves_primary; },
+              .redirect_to_primary = [] { pg::Entry(server::BeforeRefusalOfInstance); },
+              .note_changed_page = server::NoteChangedPage,
+              .name_sender = server::NameSender,
+              .note_drawn_value = server::NoteDrawnValue,
+              .note_set_value = server::EnterSetValue,
+              .find_current_value = server::FindCurrentValue};
+}
 
 Handlers RouterHandlers(bool member) {
   namespace server = router::server;
@@ -48,7 +65,6 @@ Handlers RouterHandlers(bool member) {
   if (!member) {  // which refuses a router's login
     return handlers;
   }
-  server::InstallSessionFunctions();
   handlers.before_replay = server::AwaitRoutedReads;
   handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
   handlers.after_analysis = [](ParseState* state, Query* query) {
@@ -70,30 +86,30 @@ Handlers RouterHandlers(bool member) {
   };
   handlers.check_commit = [](const Commit&) {
     server::BeforeCommit(TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
-                         Any<&Handlers::changes_fusion_tables>() ||
-                         Any<&Handlers::changes_distributed_tables>());
+                         g_fusion.has_changes() || g_sharding.has_changes());
   };
-  handlers.decide_commit = [](const Commit&) { server::DecideCommit(); };
   handlers.end_transaction = [](XactEvent event) {
     server::NoteNotify(false);
     server::EndTransaction(event);
   };
   handlers.subtransaction = server::OnSubtransaction;
   handlers.watches_function = [](Oid function) {
-    return server::WatchesFunction(function) ||
-           (server::MarksCommits() && escapes::MayEscape(function));
+    server::NoteFunctionLookup(function);
+    return server::MarksCommits() && escapes::MayEscape(function);
   };
-  handlers.drew_value = server::NoteDrawnValue;
-  handlers.find_value = server::FindCurrentValue;
-  handlers.set_value = server::EnterSetValue;
-  handlers.notifies_for = server::NameSender;
-  handlers.changed_page = server::NoteChangedPage;
-  handlers.is_routed = [] { return server::g_purpose.has_value(); };
-  handlers.retries_on_primary = server::IsPooledWriter;
-  handlers.serves_primary = [] { return server::g_serves_primary; };
-  handlers.needs_primary = server::BeforeRefusalOfInstance;
   SetMarkerHandlers(handlers);
   return handlers;
 }
 
+void AttachRouter(bool member) {
+  if (member) {
+    router::server::InstallSessionFunctions();
+    OfferInterface();
+  }
+  Attach(Part::kRouter, RouterHandlers(member));
+}
+
+}  // namespace
 }  // namespace pgquorum::hooks
+
+PGQUORUM_MODULE(pgquorum::hooks::AttachRouter);

@@ -15,6 +15,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "pgcommon/sharding_standby.h"
 #include "pgcommon/router_memory.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -38,8 +39,8 @@ void NoteChangedPage(Oid table, uint32 block) {
 }
 
 void NoteSchemaChange() {
-  g_changed_schema = CurrentClient() != 0 && (hooks::Any<&hooks::Handlers::is_open_instance>() ||
-                                              sharding::StandbysCoordinate());
+  g_changed_schema = CurrentClient() != 0 &&
+                     (hooks::g_fusion.is_open_instance() || sharding::StandbysCoordinate());
 }
 
 void ReportChanges() {

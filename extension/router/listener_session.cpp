@@ -30,6 +30,8 @@ extern "C" {
 #include "pgcommon/compat_session.h"
 #include "pgcommon/login_setting.h"
 #include "pgcommon/shmem.h"
+#include "extension/hooks/interfaces.h"
+#include "extension/guards/notification_senders.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -182,8 +184,8 @@ void RunListenerSession() {
   disable_all_timeouts(false);
   MemoryContextSwitchTo(TopMemoryContext);
   BelongToDatabaseOwner();
-  TranslateSenders();
-  hooks::Notify<&hooks::Handlers::listens>();
+  guards::TranslateSenders();
+  hooks::g_fusion.register_listener();
   pg::Boundary([] {
     for (ListenerSession session;;) {
       session.Turn();

@@ -8,15 +8,13 @@ extern "C" {
 #include "catalog/pg_database.h"
 #include "commands/async.h"
 #include "miscadmin.h"
-#include "port/pg_bswap.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 }
 
-#include <cinttypes>
 #include <utility>
 
-#include "extension/hooks/messages.h"
+#include "extension/guards/notification_senders.h"
 #include "extension/router/client_identity.h"
 #include "extension/router/router_channel.h"
 #include "pgcommon/router_memory.h"
@@ -33,41 +31,6 @@ constexpr uint16 kQueueLock = 0;
 constexpr uint16 kAdmissionLock = 1;
 
 bool g_notifies = false;
-
-// The queue has room only for a process id. So a routed sender first sends this, followed by its
-// id, and every receiver removes it.
-std::string_view SenderPrefix() {
-  static std::array<char, 32> prefix = {};
-  if (prefix[0] == '\0') {
-    snprintf(prefix.data(), prefix.size(), "pgquorum %" PRIx64 " ",
-             shmem::RouterMemory().sender_nonce);
-  }
-  return prefix.data();
-}
-
-int PutNotification(char type, const char* body, std::size_t size) {
-  // In network byte order. The notifications of a transaction come together.
-  static uint32_t sender_process = 0;
-  static uint32_t sender_id = 0;
-  if (type != 'A') {
-    return hooks::PassMessage(hooks::MessageFilter::kNotifications, type, body, size);
-  }
-  uint32_t process = 0;
-  memcpy(&process, body, sizeof process);
-  const char* payload = strchr(body + sizeof process, '\0') + 1;
-  if (std::exchange(sender_process, process) != process) {
-    sender_id = process;
-  }
-  if (std::string_view(payload).starts_with(SenderPrefix())) {
-    sender_id =
-        pg_hton32(static_cast<uint32_t>(strtoul(payload + SenderPrefix().size(), nullptr, 10)));
-    return 0;
-  }
-  static std::string changed;
-  changed.assign(body, size);
-  memcpy(changed.data(), &sender_id, sizeof sender_id);
-  return hooks::PassMessage(hooks::MessageFilter::kNotifications, type, changed.data(), size);
-}
 
 void RefuseNotifyInSwitchover() {
   if (shmem::RouterMemory().sealing) {
@@ -92,7 +55,7 @@ Datum NotifyAsClient(PGFunction next, FunctionCallInfo fcinfo) {
 }  // namespace
 
 void NameSender(const char* channel, uint32_t id) {
-  Async_Notify(channel, psprintf("%s%u", SenderPrefix().data(), id));
+  Async_Notify(channel, psprintf("%s%u", guards::SenderPrefix().data(), id));
 }
 
 void BeforeNotify(const char* channel) {
@@ -121,11 +84,6 @@ void EndNotifications() {
   if (std::exchange(g_notifies, false)) {
     ++shmem::RouterMemory().notifying_commits;
   }
-}
-
-void TranslateSenders() {
-  SenderPrefix();
-  hooks::FilterMessages(hooks::MessageFilter::kNotifications, PutNotification);
 }
 
 void BlockNotifications() {

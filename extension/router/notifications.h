@@ -13,9 +13,6 @@ void NameSender(const char* channel, uint32_t id);
 void AdmitNotifications();
 void EndNotifications();
 
-// In a session that listens by itself: notifications get the ids of routed senders.
-void TranslateSenders();
-
 // In a listener, outside a transaction. While they are blocked, no notification commits.
 void BlockNotifications();
 void UnblockNotifications();

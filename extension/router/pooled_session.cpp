@@ -41,6 +41,7 @@ extern "C" {
 #include "pgcommon/ask.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/sharding_standby.h"
+#include "extension/hooks/interfaces.h"
 #include "router/redirect.h"
 
 namespace pgquorum::router::server {
@@ -147,14 +148,8 @@ void NotePins(Node* statement) {
 void NoteSharedEffects(Node* statement) {
   if (IsA(statement, NotifyStmt)) {
     BeforeNotify(castNode(NotifyStmt, statement)->conditionname);
-  } else if (IsA(statement, ListenStmt)) {
-    TranslateSenders();
   } else if (IsA(statement, TransactionStmt)) {
-    const TransactionStmtKind kind = castNode(TransactionStmt, statement)->kind;
-    g_prepares = kind == TRANS_STMT_PREPARE;
-    if (kind == TRANS_STMT_COMMIT_PREPARED) {
-      BeginCommit();
-    }
+    g_prepares = castNode(TransactionStmt, statement)->kind == TRANS_STMT_PREPARE;
   }
 }
 
@@ -299,15 +294,11 @@ void BeforeFunction(Oid function) {
 }
 
 // Triggers, and the functions of types and indexes, pass no other hook.
-bool WatchesFunction(Oid function) {
-  if (function < FirstNormalObjectId) {
-    return IsReplacedBuiltin(function);
-  }
-  if (IsPooled()) {
+void NoteFunctionLookup(Oid function) {
+  if (function >= FirstNormalObjectId && IsPooled()) {
     NoteActivity(Activity::kAnything);
     NoteUserFunction({.keeps_state = TraitsOf(function).keeps_state});
   }
-  return false;
 }
 
 bool BeforeUtility(Node* statement) {
@@ -395,16 +386,9 @@ void BeforeCommit(bool has_changes) {
   g_committed = true;
 }
 
-void DecideCommit() {
-  if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
-    BeginCommit();
-  }
-}
-
 void EndTransaction(XactEvent event) {
   g_doomed = g_doomed && event != XACT_EVENT_ABORT;
   g_prepares = g_notifies = false;
-  EndCommit();
   EndNotifications();
   EndChannelChanges(event == XACT_EVENT_COMMIT);
   EndRecordForMove();
@@ -483,8 +467,7 @@ bool IsPooledWriter() {
 
 void EndRequest(char transaction_status) {
   if (g_purpose == Purpose::kInstance &&
-      (hooks::Any<&hooks::Handlers::changes_fusion_tables>() ||
-       hooks::Any<&hooks::Handlers::changes_distributed_tables>())) {
+      (hooks::g_fusion.has_changes() || hooks::g_sharding.has_changes())) {
     TieTransaction();
   }
   const bool reports =

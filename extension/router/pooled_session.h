@@ -21,15 +21,13 @@ void BeforeFunction(Oid function);
 bool BeforeUtility(Node* statement);
 void AfterUtility(Node* statement);
 void BeforeCommit(bool has_changes);
-// The transaction's commit record is about to be written.
-void DecideCommit();
 void EndTransaction(XactEvent event);
 void OnSubtransaction(SubXactEvent event);
 void OnLogMessage(const ErrorData* message);
-// When the server looks a function up. True: compiled expressions must not call it directly.
-bool WatchesFunction(Oid function);
+// When the server looks a function up.
+void NoteFunctionLookup(Oid function);
 void NoteDrawnValue(Oid sequence, int64 value);
-// In the postmaster of a member.
+// On a member, when the module is attached.
 void InstallSessionFunctions();
 
 // A standby instance is about to refuse something. Raises if the primary can take the request over.

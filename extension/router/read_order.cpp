@@ -14,7 +14,6 @@ extern "C" {
 }
 
 #include <algorithm>
-#include <utility>
 
 #include "extension/router/session_report.h"
 #include "pgcommon/shmem.h"
@@ -25,9 +24,6 @@ namespace {
 // Longer would cost more than a second attempt.
 constexpr uint64_t kReplayWaitNs = 10'000'000;
 
-bool g_commit_begun = false;
-bool g_commit_is_async = false;
-
 bool IsCommittingBefore(XLogRecPtr lsn) {
   return std::ranges::any_of(shmem::RouterSlots(), [lsn](const shared::RouterSlot& slot) {
     const uint64_t from = slot.commit_from;
@@ -36,32 +32,6 @@ bool IsCommittingBefore(XLogRecPtr lsn) {
 }
 
 }  // namespace
-
-void BeginCommit() {
-  if (g_commit_begun || !IsUnderPostmaster || RecoveryInProgress()) {
-    return;
-  }
-  shmem::OwnRouterSlot().commit_from = GetFlushRecPtr(nullptr);
-  g_commit_begun = true;
-  g_commit_is_async = synchronous_commit == SYNCHRONOUS_COMMIT_OFF;
-  if (g_commit_is_async) {
-    ++shmem::RouterMemory().async_commits;
-  }
-}
-
-void EndCommit() {
-  if (!std::exchange(g_commit_begun, false)) {
-    return;
-  }
-  shmem::OwnRouterSlot().commit_from = 0;
-  if (g_commit_is_async) {
-    std::atomic<uint64_t>& end = shmem::RouterMemory().async_commit_end;
-    for (uint64_t known = end;
-         known < XactLastCommitEnd && !end.compare_exchange_weak(known, XactLastCommitEnd);) {
-    }
-    --shmem::RouterMemory().async_commits;
-  }
-}
 
 SeenCommits VisibleCommits() {
   SeenCommits seen{{}, RecoveryInProgress()};

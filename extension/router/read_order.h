@@ -7,10 +7,6 @@
 
 namespace pgquorum::router::server {
 
-// Around the commit of any session.
-void BeginCommit();
-void EndCommit();
-
 SeenCommits VisibleCommits();
 
 // Returns when the commits that the client may know are visible here. False: this standby is too

@@ -25,6 +25,7 @@ extern "C" {
 #include "extension/router/shared_plans.h"
 #include "extension/router/transaction_move.h"
 #include "pgcommon/router_memory.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::router::server {
 namespace {
@@ -39,7 +40,7 @@ void SwitchTo(const ClientSwitch& client) {
   }
   if (g_purpose && IsReader(*g_purpose)) {
     // The other instances wait for this one's replay.
-    shmem::OwnRouterSlot().holds_replay = !hooks::Any<&hooks::Handlers::is_open_instance>();
+    shmem::OwnRouterSlot().holds_replay = !hooks::g_fusion.is_open_instance();
   }
   RestoreApplicationName(client.application_name);
   // First, because the client's role may be new to a standby.

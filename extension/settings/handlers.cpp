@@ -23,20 +23,30 @@ bool AlterSystem(UtilityCall& call) {
   return true;
 }
 
+// Other statements may run between the start of a cursor and its rows, and list the mirrors again.
+void RefreshAtEachRun() {
+  Handlers handlers = {};
+  handlers.run_query = [](RunQuery next, QueryRun run) {
+    mirrors::Refresh(run.query->plannedstmt);
+    next(run);
+  };
+  Attach(Part::kSettings, handlers);
+}
+
 }  // namespace
 
 Handlers SettingsHandlers() {
   Handlers handlers = {};
   handlers.report = setting_names::AmendReport;
-  handlers.admit = setting_names::FollowExtension;
-  handlers.after_analysis = [](ParseState*, Query*) { setting_names::FollowExtension(); };
+  if (setting_names::FollowsExtension()) {
+    handlers.open_database = setting_names::FollowExtension;
+    handlers.admit = setting_names::FollowExtension;
+    handlers.after_analysis = [](ParseState*, Query*) { setting_names::FollowExtension(); };
+  }
   handlers.before_query = [](const QueryStart& start) {
-    mirrors::Refresh(start.query->plannedstmt);
-  };
-  // Other statements may have run since a cursor was started.
-  handlers.run_query = [](RunQuery next, QueryRun run) {
-    mirrors::Refresh(run.query->plannedstmt);
-    next(run);
+    if (unlikely(mirrors::Refresh(start.query->plannedstmt))) {
+      RefreshAtEachRun();
+    }
   };
   handlers.expand_utility = [](PlannedStmt* statement, List*& parts) {
     mirrors::Refresh(nullptr);

@@ -58,6 +58,7 @@ std::array<Listed, std::tuple_size_v<shared::SettingNumbers>> g_listed;
 std::size_t g_listed_count = 0;
 uint64_t g_refreshed = 0;  // the sequence of the numbers that the variables hold
 bool g_unlisted = false;
+const decltype(shared::SettingsMemory::numbers)* g_published = nullptr;
 
 template <typename Record>
 Record& As(config_generic* record) {
@@ -270,8 +271,26 @@ void Store(const Listed& listed, double number) {
   }
 }
 
+[[gnu::noinline]] void StorePublishedNumbers() {
+  g_published = &shmem::SettingsMemory().numbers;
+  const uint64_t sequence = g_published->sequence();
+  if (shared::SettingNumbers numbers; g_published->Read(numbers)) {
+    for (std::size_t i = 0; i < g_listed_count; ++i) {
+      Store(g_listed[i], numbers[i]);
+    }
+    g_refreshed = sequence;
+  }
+}
+
+[[gnu::noinline]] void ToggleListing() {
+  g_unlisted = !g_unlisted;
+  for (const Listed& listed : std::span(g_listed).first(g_listed_count)) {
+    listed.record->flags ^= GUC_NO_SHOW_ALL;
+  }
+}
+
 // Release 0.2.0's system.settings adds all our rows of pg_settings to those of the cluster.
-bool ReadsFormerView(const PlannedStmt& plan) {
+[[gnu::noinline]] bool ReadsFormerView(const PlannedStmt& plan) {
   for (int i = 0; i < list_length(plan.rtable); ++i) {
     const auto* entry = list_nth_node(RangeTblEntry, plan.rtable, i);
     // Compares ids, as a view can be dropped under a cursor.
@@ -306,25 +325,19 @@ void DefineForCluster() {
   }
 }
 
-void Refresh(const PlannedStmt* plan) {
+bool Refresh(const PlannedStmt* plan) {
   if (g_listed_count == 0) {
-    return;
+    return false;
   }
-  const auto& published = shmem::SettingsMemory().numbers;
-  if (const uint64_t sequence = published.sequence(); sequence != g_refreshed) {
-    if (shared::SettingNumbers numbers; published.Read(numbers)) {
-      for (std::size_t i = 0; i < g_listed_count; ++i) {
-        Store(g_listed[i], numbers[i]);
-      }
-      g_refreshed = sequence;
-    }
+  if (unlikely(g_published == nullptr || g_published->sequence() != g_refreshed)) {
+    StorePublishedNumbers();
   }
-  const bool unlisted = plan != nullptr && ReadsFormerView(*plan);
-  if (std::exchange(g_unlisted, unlisted) != unlisted) {
-    for (const Listed& listed : std::span(g_listed).first(g_listed_count)) {
-      listed.record->flags ^= GUC_NO_SHOW_ALL;
-    }
+  // A view has an entry of its own beside those that it reads.
+  const bool unlisted = plan != nullptr && list_length(plan->rtable) > 1 && ReadsFormerView(*plan);
+  if (unlikely(g_unlisted != unlisted)) {
+    ToggleListing();
   }
+  return unlisted;
 }
 
 config_generic* RecordOf(const char* name) {

@@ -17,8 +17,8 @@ void DefineForNode();
 void DefineForCluster();
 
 // Before a statement: gives the parameters that pg_settings lists the values in force. `plan` is
-// null for a utility statement.
-void Refresh(const PlannedStmt* plan);
+// null for a utility statement. True: pg_settings must not list them for this plan.
+bool Refresh(const PlannedStmt* plan);
 
 // Of a name in lower case. Defines an empty mirror in this process if the server has no record.
 config_generic* RecordOf(const char* name);

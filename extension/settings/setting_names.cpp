@@ -72,19 +72,6 @@ void DefineShortNamesFlag() {
       nullptr);
 }
 
-// The server sets server_encoding when a process has opened its database. No event comes as early:
-// a statement is logged, and may fail to parse, before any hook sees it.
-void FollowExtensionFromLogin() {
-  static GucStringCheckHook next = nullptr;
-  auto* encoding = reinterpret_cast<config_string*>(
-      const_cast<config_generic*>(compat::FindSetting("server_encoding")));
-  next = encoding->check_hook;
-  encoding->check_hook = [](char** value, void** extra, GucSource source) {
-    FollowExtension();
-    return next == nullptr || next(value, extra, source);
-  };
-}
-
 // The VariableSetStmts that its clause stands for; NIL if it stands for itself. As two statements,
 // parallel_workers leaves scopes, rollback and RESET of both parameters to PostgreSQL.
 List* ExpandClause(Node* statement) {
@@ -235,11 +222,14 @@ void DefineMirrors(bool member) {
     EnableShortNames();
   } else {
     DefineShortNamesFlag();
-    FollowExtensionFromLogin();
   }
   if (member) {
     mirrors::DefineForCluster();
   }
+}
+
+bool FollowsExtension() {
+  return !g_short_names;
 }
 
 void FollowExtension() {

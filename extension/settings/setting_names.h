@@ -29,6 +29,8 @@ void DefineMirrors(bool member);
 // Gives this process the short names if its database has got the extension since the login. Also
 // after parse analysis: SHOW and the planner read settings before the statement is admitted.
 void FollowExtension();
+// False on a server whose processes have the short names from the start.
+bool FollowsExtension();
 
 // Whether pgquorum is in use, and this is a dotted key that only a cluster can set.
 bool IsClusterKey(const char* name);

@@ -11,6 +11,8 @@
 #include "extension/sharding/table/access_method.h"
 #include "pgcommon/exact_text.h"
 #include "pgcommon/remote/restricted_login.h"
+#include "pgcommon/capabilities.h"
+#include "pgcommon/shmem.h"
 
 extern "C" {
 #include "access/xlog.h"
@@ -55,6 +57,9 @@ PGQUORUM_FUNCTION(pgquorum_shard_call) {
 PGQUORUM_FUNCTION(pgquorum_shard_timeline) {
   static_cast<void>(fcinfo);
   RequireServingPrimary();
+  // A coordinator's resolver comes here every few seconds.
+  pgquorum::capabilities::NoteUse(pgquorum::capabilities::Capability::kSharding,
+                                  pgquorum::shmem::BootTimeNs());
   PG_RETURN_INT64(GetWALInsertionTimeLine());
 }
 

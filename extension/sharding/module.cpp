@@ -20,6 +20,7 @@
 #include "extension/sharding/table/row_versions.h"
 #include "extension/sharding/table/rows.h"
 #include "pgcommon/compat_module.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::sharding {
 namespace {
@@ -111,6 +112,7 @@ PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
 // Single-user mode and pg_upgrade load it without the hooks. Using a table then raises.
 PGQUORUM_EXPORT void _PG_init(void) {
   using namespace pgquorum;
+  capabilities::RequireFromCore(capabilities::Capability::kSharding);
   if (sharding::Bridge* bridge = sharding::FindBridge();
       bridge != nullptr && strcmp(bridge->version, kVersion) == 0) {
     bridge->module = &sharding::kModuleHooks;

@@ -1,5 +1,7 @@
 -- The order in which the capabilities get each event (extension/hooks/order.cpp), as it runs. The router has more handlers
 -- on a member (tap/t/router/007_rules.py).
+LOAD '$libdir/pgquorum_replication';
+LOAD '$libdir/pgquorum_sharding';
 CREATE FUNCTION pg_temp.trace(boolean) RETURNS text LANGUAGE c STRICT AS '$libdir/pgquorum', 'pgquorum_trace_events';
 -- Events in the order of their first call, each with its capabilities.
 CREATE FUNCTION pg_temp.events(trace text) RETURNS TABLE (event text, capabilities text) LANGUAGE sql AS $$

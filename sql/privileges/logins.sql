@@ -3,11 +3,11 @@
 -- A function that a role other than a superuser can give a connection string uses and stores only what this returns.
 -- normal_conninfo() does the same for shard groups.
 CREATE FUNCTION pgquorum_internal.conninfo_of_caller(conninfo text) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_conninfo_of_caller';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_conninfo_of_caller';
 
 -- Why only a superuser could give this string, or NULL. It logs in to find out.
 CREATE FUNCTION pgquorum_internal.reliance_on_server(conninfo text) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reliance_on_server';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_reliance_on_server';
 
 -- For pgquorum doctor: the stored strings that rely on this server's identity or files.
 CREATE FUNCTION pgquorum_internal.privileged_logins() RETURNS TABLE (peer text, reliance text)

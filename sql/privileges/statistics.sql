@@ -1,5 +1,5 @@
 -- pg_read_all_data reads pg_statistic, so it gets no samples of secrets or of whole rows. Keys keep theirs, which plans need.
--- extension/hooks/catalog_guard.h closes the tables themselves.
+-- extension/guards/catalog_guard.h closes the tables themselves.
 
 ALTER TABLE pgquorum_internal.shard_group ALTER conninfo SET STATISTICS 0;
 ALTER TABLE pgquorum_internal.published_key ALTER key SET STATISTICS 0;

@@ -1,6 +1,6 @@
 -- Publications: who subscribes, and the rows that exist already.
 
--- Its members get no base backup and no WAL (extension/replication/replication_login.h). Roles belong to the server, so it may exist,
+-- Its members get no base backup and no WAL (extension/guards/replication_login.h). Roles belong to the server, so it may exist,
 -- and so may subscribers that release 0.1.0 has set up.
 DO $$
 DECLARE
@@ -85,7 +85,7 @@ COMMENT ON FUNCTION system.create_publication_slot(text, text) IS
   'makes the slot for a subscription to a publication with transformations: CREATE SUBSCRIPTION … WITH (create_slot = false, slot_name = …, copy_data = false)';
 
 CREATE FUNCTION pgquorum_internal.publish_row(slot name, relation oid, published record) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_publication', 'pgquorum_publish_row';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_publish_row';
 COMMENT ON FUNCTION pgquorum_internal.publish_row(name, oid, record) IS 'sends an existing row to the subscriber behind a slot';
 
 -- Rows of a range of the key, to the log. Returns where the next one begins; NULL: there is none.

@@ -25,11 +25,11 @@ $$;
 REVOKE ALL ON FUNCTION pgquorum_internal.publication_id(name) FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.keyed_hash(value text, publication oid) RETURNS text
-LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_publication', 'pgquorum_keyed_hash';
+LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_keyed_hash';
 COMMENT ON FUNCTION pgquorum_internal.keyed_hash(text, oid) IS 'HMAC-SHA256 with a publication''s key, which never changes';
 
 CREATE FUNCTION pgquorum_internal.check_published_view(view regclass, allowed regprocedure) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_publication', 'pgquorum_check_published_view';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_check_published_view';
 COMMENT ON FUNCTION pgquorum_internal.check_published_view(regclass, regprocedure) IS
   'rejects expressions that logical decoding cannot evaluate';
 

@@ -17,9 +17,9 @@ CREATE TABLE pgquorum_internal.row_history (
 );
 
 CREATE FUNCTION pgquorum_internal.drop_history(target regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_drop_history';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_drop_history';
 CREATE FUNCTION pgquorum_internal.sum_rows_before(target regclass, moment timestamptz) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_sum_rows_before';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_sum_rows_before';
 COMMENT ON FUNCTION pgquorum_internal.sum_rows_before(regclass, timestamptz) IS 'number and hash of the rows that the table had at that moment';
 
 -- Transactions whose rows a copy has brought, and which the stream must skip. Removed with the tombstones of their time.
@@ -31,9 +31,9 @@ CREATE TABLE pgquorum_internal.copied_transaction (
 );
 
 CREATE FUNCTION pgquorum_internal.commit_time_of(writer xid) RETURNS bigint
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_commit_time_of';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_commit_time_of';
 CREATE FUNCTION pgquorum_internal.commit_site_of(writer xid) RETURNS integer
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_commit_site_of';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_commit_site_of';
 COMMENT ON FUNCTION pgquorum_internal.commit_time_of(xid) IS 'stamp_of().time, cheap enough for every row of a copy';
 COMMENT ON FUNCTION pgquorum_internal.commit_site_of(xid) IS 'stamp_of().site, cheap enough for every row of a copy';
 
@@ -76,7 +76,7 @@ LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 
 CREATE FUNCTION pgquorum_internal.renew_displaced_image(relation oid, key bytea) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_renew_displaced_image';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_renew_displaced_image';
 
 -- After a statement on a table that had no key. The others are the names of its columns by their numbers.
 CREATE FUNCTION pgquorum_internal.adapt_displaced_keyless(target regclass, old_columns jsonb, new_columns jsonb) RETURNS void

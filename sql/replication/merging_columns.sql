@@ -70,7 +70,7 @@ $$;
 
 -- For each row that does not show its sums: its `key`, and the numbers `shown` and the `sums` of those counters, as texts by column name.
 CREATE FUNCTION pgquorum_internal.unshown_sums(target regclass) RETURNS json
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_unshown_sums';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_unshown_sums';
 
 CREATE FUNCTION pgquorum_internal.refuse_losing_counts(target regclass, unshown jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$

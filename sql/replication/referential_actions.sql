@@ -13,7 +13,7 @@ COMMENT ON COLUMN pgquorum_internal.adjusted_row.reference IS
   'hash of a missing value for which the row shows null or a default; 0: the row lacks its own commit timestamp';
 
 CREATE FUNCTION pgquorum_internal.keep_reference_cleared(relation oid, key bytea, reference bigint) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_keep_reference_cleared';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_keep_reference_cleared';
 
 -- Before a schema change of quiesced tables. It may drop or replace the foreign key that has cleared a reference.
 CREATE FUNCTION pgquorum_internal.keep_references_cleared(tables oid[]) RETURNS void
@@ -58,7 +58,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.delete_cascaded_rows(before timestamptz) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_delete_cascaded_rows';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_delete_cascaded_rows';
 
 -- Deletes the displaced rows that ON DELETE CASCADE would have deleted. Every site has applied what was written before `line`, so the
 -- parent of such a row is not on its way, unless it is a dead letter or has yet to be copied. Only rows that all sites have displaced go.

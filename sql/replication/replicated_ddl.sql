@@ -23,16 +23,16 @@ CREATE TABLE pgquorum_internal.former_column (
 );
 
 CREATE FUNCTION pgquorum_internal.open_branches(conninfo text[], names text[]) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_open_branches';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_open_branches';
 COMMENT ON FUNCTION pgquorum_internal.open_branches(text[], text[]) IS 'begins transactions at other sites that end as this one does';
 CREATE FUNCTION pgquorum_internal.has_branches() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_branches';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_branches';
 CREATE FUNCTION pgquorum_internal.run_in_branches(statement text, first integer DEFAULT NULL, only_reads boolean DEFAULT false) RETURNS text[]
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_run_in_branches';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_run_in_branches';
 COMMENT ON FUNCTION pgquorum_internal.run_in_branches(text, integer, boolean) IS 'first values of a statement in the first branches, or in all';
 
 CREATE FUNCTION pgquorum_internal.run_as(role name, statement text) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_run_as';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_run_as';
 COMMENT ON FUNCTION pgquorum_internal.run_as(name, text) IS 'runs a statement with the rights of a role, and no way back to others';
 
 -- ---- at each site --------------------------------------------------------------------------------------------
@@ -79,7 +79,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.merging_columns(target regclass) RETURNS jsonb
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_merging_columns';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_merging_columns';
 
 -- As number 0: the files that hold its rows. With others, all rows have been written anew. As -1: columns of replicated types.
 CREATE FUNCTION pgquorum_internal.columns_by_number(target regclass) RETURNS jsonb
@@ -346,7 +346,7 @@ $$;
 
 -- Whether this site's synchronous standbys have all that is flushed here, so that no failover takes it away.
 CREATE FUNCTION pgquorum_internal.commits_survive() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_commits_survive';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_commits_survive';
 REVOKE ALL ON FUNCTION pgquorum_internal.commits_survive() FROM PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.ended_branches() RETURNS TABLE (gid text, committed boolean)

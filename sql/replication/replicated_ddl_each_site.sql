@@ -2,23 +2,24 @@
 
 CREATE FUNCTION pgquorum_internal.run_as_issuer(role name, statement text, settings text[], transaction_start timestamptz,
   statement_start timestamptz) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_run_as_issuer';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_run_as_issuer';
 CREATE FUNCTION pgquorum_internal.pause_writers(milliseconds integer) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_pause_writers';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'pgquorum_pause_writers';
 CREATE FUNCTION pgquorum_internal.store_rows(target regclass, deleted boolean, count integer, names text[], "values" text[]) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_store_rows';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_store_rows';
 CREATE FUNCTION pgquorum_internal.store_changes(target regclass, steps text, old_names text[], new_names text[], "values" text[]) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_store_changes';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_store_changes';
 CREATE FUNCTION pgquorum_internal.reserve_origins(issuer integer) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reserve_origins';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_reserve_origins';
 CREATE FUNCTION pgquorum_internal.pass_barrier(sites integer[], milliseconds integer) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_pass_barrier';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_pass_barrier';
 CREATE FUNCTION pgquorum_internal.as_replica(query text) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_as_replica';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_as_replica';
 COMMENT ON FUNCTION pgquorum_internal.as_replica(text) IS
   'runs functions that set session_replication_role = replica, which would else discard all cached plans of the session';
 CREATE FUNCTION pgquorum_internal.reset_rows(target regclass, keep boolean) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reset_rows';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_reset_rows';
 COMMENT ON FUNCTION pgquorum_internal.reset_rows(regclass, boolean) IS
   'drops the row metadata of a table, and deletes its rows or makes them this transaction''s';
 
@@ -38,16 +39,16 @@ $$;
 
 -- Relations on which this transaction holds a lock of one of these modes.
 CREATE FUNCTION pgquorum_internal.locked_relations(VARIADIC modes text[]) RETURNS oid[]
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_locked_relations';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_locked_relations';
 
 -- Replicated tables and partitions whose rows this transaction has changed. `file`: the new one if it has rewritten or truncated
 -- it, else 0. `writes`: how many rows it has written.
 CREATE FUNCTION pgquorum_internal.part_states(OUT relation oid, OUT part oid, OUT file oid, OUT writes bigint) RETURNS SETOF record
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_part_states';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_part_states';
 
 -- Tables that are not replicated, and that commands from `since` on have created (`former_schema` 0), moved or detached.
 CREATE FUNCTION pgquorum_internal.arrived_tables(since bigint, OUT relation oid, OUT schema oid, OUT former_schema oid, OUT was_partition boolean)
-RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_arrived_tables';
+RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_arrived_tables';
 
 -- ---- locks and rows ------------------------------------------------------------------------------------------
 
@@ -196,7 +197,7 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.key_attnums(target oid) RETURNS text
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_key_attnums';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_key_attnums';
 
 -- A table that is attached becomes part of another, whose tombstones could be newer than its rows.
 CREATE FUNCTION pgquorum_internal.release_for_attach(part regclass, parent regclass) RETURNS void

@@ -12,24 +12,24 @@ CREATE TABLE pgquorum_internal.ddl_table (
 );
 
 CREATE FUNCTION pgquorum_internal.note_schema_change() RETURNS void
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_note_schema_change';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_note_schema_change';
 CREATE FUNCTION pgquorum_internal.next_command() RETURNS bigint
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_next_command';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_next_command';
 CREATE FUNCTION pgquorum_internal.has_new_files(target regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_new_files';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_new_files';
 CREATE FUNCTION pgquorum_internal.is_new_relation(target regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_new_relation';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_is_new_relation';
 CREATE FUNCTION pgquorum_internal.written_tables() RETURNS oid[]
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_written_tables';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_written_tables';
 CREATE FUNCTION pgquorum_internal.has_changed_schema() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_changed_schema';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_changed_schema';
 -- Whether all other sites have this release's functions. A transaction asks them once, through its branches if it has some.
 CREATE FUNCTION pgquorum_internal.all_sites_are_current() RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_all_sites_are_current';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_all_sites_are_current';
 CREATE FUNCTION pgquorum_internal.is_in_use(target regclass) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_in_use';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_is_in_use';
 CREATE FUNCTION pgquorum_internal.run_outside_transaction(conninfo text, setup text, statement text) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_run_outside_transaction';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_run_outside_transaction';
 
 -- Replicated tables that depend, at any remove, on some objects: pairs of a catalog and an OID.
 CREATE FUNCTION pgquorum_internal.dependent_tables(objects oid[]) RETURNS SETOF oid
@@ -189,7 +189,7 @@ $$;
 
 -- Whether the session has a parameter of that name which no library defines.
 CREATE FUNCTION pgquorum_internal.is_custom_setting(name text) RETURNS boolean
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_custom_setting';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_is_custom_setting';
 
 -- What the other sites need to run a statement as it runs here. Custom parameters may hold secrets, so only those that it names are sent.
 CREATE FUNCTION pgquorum_internal.describe_change(statement text, role text, search_path text, target oid) RETURNS jsonb

@@ -2,11 +2,11 @@
 -- (docs/design/0033-migrations.md). The tables are quiesced, and ddl_table says what has been sent.
 
 CREATE FUNCTION pgquorum_internal.send_rows(target regclass, since bigint) RETURNS boolean
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_send_rows';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_send_rows';
 CREATE FUNCTION pgquorum_internal.send_row_changes(target regclass, since bigint, sent bytea, in_use boolean) RETURNS bytea
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_send_row_changes';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_send_row_changes';
 CREATE FUNCTION pgquorum_internal.send_all_rows(target regclass) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_send_all_rows';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_send_all_rows';
 
 -- A statement that is still running may yet write rows under its old command ID, which would not be found.
 CREATE FUNCTION pgquorum_internal.note_sent(target oid) RETURNS void

@@ -2,18 +2,18 @@
 
 -- A table and then, if it is partitioned, its partitions at all levels.
 CREATE FUNCTION pgquorum_internal.parts_of(relation regclass) RETURNS SETOF regclass
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS '$libdir/pgquorum_replication', 'pgquorum_parts_of';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS 'MODULE_PATHNAME', 'pgquorum_parts_of';
 -- By their numbers.
 CREATE FUNCTION pgquorum_internal.column_names(target regclass) RETURNS jsonb
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_column_names';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_column_names';
 -- Whether a column has a type that is not PostgreSQL's own.
 CREATE FUNCTION pgquorum_internal.has_custom_types(target regclass) RETURNS boolean
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_custom_types';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_custom_types';
 CREATE FUNCTION pgquorum_internal.has_checks(target regclass) RETURNS boolean
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_checks';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_checks';
 -- Whether equal keys of such an index have equal bytes.
 CREATE FUNCTION pgquorum_internal.has_canonical_bytes(classes oidvector, collations oidvector) RETURNS boolean
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_has_canonical_bytes';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_has_canonical_bytes';
 REVOKE ALL ON FUNCTION pgquorum_internal.column_names(regclass), pgquorum_internal.has_custom_types(regclass), pgquorum_internal.has_checks(regclass),
   pgquorum_internal.has_canonical_bytes(oidvector, oidvector) FROM PUBLIC;
 

@@ -20,7 +20,7 @@ CREATE TABLE pgquorum_internal.replication_group (
   only_one boolean NOT NULL DEFAULT true UNIQUE CHECK (only_one)
 );
 CREATE FUNCTION pgquorum_internal.catalogue_has_changed() RETURNS trigger
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_catalogue_has_changed';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_catalogue_has_changed';
 COMMENT ON FUNCTION pgquorum_internal.catalogue_has_changed() IS
   'invalidates cached information about the table in all sessions when this transaction commits';
 REVOKE ALL ON FUNCTION pgquorum_internal.catalogue_has_changed() FROM PUBLIC;
@@ -91,16 +91,16 @@ CREATE UNLOGGED TABLE pgquorum_internal.replication_activity (
 );
 
 CREATE FUNCTION pgquorum_internal.ask_site(conninfo text, statement text) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_ask_site';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_ask_site';
 COMMENT ON FUNCTION pgquorum_internal.ask_site(text, text) IS 'first value of a statement that another site runs';
 
 CREATE FUNCTION pgquorum_internal.replication_guard() RETURNS trigger
-LANGUAGE c AS '$libdir/pgquorum_replication', 'pgquorum_replication_guard';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_replication_guard';
 COMMENT ON FUNCTION pgquorum_internal.replication_guard() IS
   'capture trigger of replicated tables: maintains tombstones, checks keys and timestamp order';
 
 CREATE FUNCTION pgquorum_internal.stamp_of(writer xid, OUT "time" bigint, OUT site integer)
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_stamp_of';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_stamp_of';
 COMMENT ON FUNCTION pgquorum_internal.stamp_of(xid) IS
   'when and at which site the rows of a transaction here were written; microseconds since 2000, 0: nobody knows any more';
 

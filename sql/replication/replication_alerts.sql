@@ -181,7 +181,7 @@ COMMENT ON COLUMN system.replication_alerts.alert IS
 COMMENT ON COLUMN system.replication_alerts.site_id IS 'the other site that it is about';
 
 CREATE FUNCTION pgquorum_internal.quorum_writes(applied boolean) RETURNS bigint
-LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_quorum_writes';
+LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_quorum_writes';
 COMMENT ON FUNCTION pgquorum_internal.quorum_writes(boolean) IS
   'counts of commits that waited for other sites, successfully or not';
 

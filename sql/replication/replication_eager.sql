@@ -5,7 +5,7 @@
 -- ends after it. So of two that write one row the second asks when the first can be seen, and is told.
 
 CREATE FUNCTION pgquorum_internal.key_bytes(relation regclass, key text[]) RETURNS bytea
-LANGUAGE c STABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_key_bytes';
+LANGUAGE c STABLE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_key_bytes';
 COMMENT ON FUNCTION pgquorum_internal.key_bytes(regclass, text[]) IS 'the key of a row as pgquorum_internal.tombstone has it';
 
 CREATE FUNCTION pgquorum_internal.lock_rows(rows jsonb) RETURNS text

@@ -116,7 +116,8 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.peer_relies_on(site_id integer) RETURNS pg_lsn
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_peer_relies_on';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'pgquorum_peer_relies_on';
 COMMENT ON FUNCTION pgquorum_internal.peer_relies_on(integer) IS
   'how much of its own log another site needs to have what it has acknowledged; NULL: not known since this server''s start';
 

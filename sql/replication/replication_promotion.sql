@@ -3,7 +3,7 @@
 -- standby would hold up the replay that it waits for.
 
 CREATE FUNCTION pgquorum_internal.require_own_identity() RETURNS void
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_require_own_identity';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_require_own_identity';
 COMMENT ON FUNCTION pgquorum_internal.require_own_identity() IS 'raises while this server is promoted to be a new site and still has the number of its parent';
 
 -- ---- at the standby ------------------------------------------------------------------------------------------

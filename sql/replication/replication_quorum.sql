@@ -91,7 +91,7 @@ COMMENT ON FUNCTION system.set_read_quorum(text, integer) IS
 -- ---- reads ---------------------------------------------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.last_replicated_commit() RETURNS pg_lsn
-LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_last_replicated_commit';
+LANGUAGE c VOLATILE PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_last_replicated_commit';
 COMMENT ON FUNCTION pgquorum_internal.last_replicated_commit() IS 'where this session''s newest commit of replicated rows ends';
 
 CREATE FUNCTION pgquorum_internal.refuse_old_snapshot() RETURNS void

@@ -28,7 +28,7 @@ CREATE FUNCTION pgquorum_internal.sequence_step() RETURNS integer LANGUAGE sql I
 
 -- Of identity and serial columns, and of defaults that call nextval().
 CREATE FUNCTION pgquorum_internal.sequences_of(target regclass, OUT sequence regclass, OUT column_name name) RETURNS SETOF record
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS '$libdir/pgquorum_replication', 'pgquorum_sequences_of';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE ROWS 1 AS 'MODULE_PATHNAME', 'pgquorum_sequences_of';
 
 -- The other way round.
 CREATE FUNCTION pgquorum_internal.sequence_columns(seq regclass, OUT relation oid, OUT column_name name) RETURNS SETOF record
@@ -91,16 +91,16 @@ $$;
 
 -- Stops nextval() of other transactions until this one ends.
 CREATE FUNCTION pgquorum_internal.lock_sequence(seq regclass) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_lock_sequence';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_lock_sequence';
 -- ALTER SEQUENCE, without event triggers and at this site only.
 CREATE FUNCTION pgquorum_internal.alter_sequence(seq regclass, increment bigint, start bigint, restart bigint) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_alter_sequence';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_alter_sequence';
 -- Records first_unused(), if the sequence is still in the given state.
 CREATE FUNCTION pgquorum_internal.mark_sequence(seq regclass, last_value bigint, is_called boolean, unused bigint) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_mark_sequence';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_mark_sequence';
 -- Makes a spread sequence give no value below `floor`. It never moves back, and needs no lock against nextval().
 CREATE FUNCTION pgquorum_internal.advance_sequence(seq regclass, floor bigint) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_advance_sequence';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_advance_sequence';
 
 -- The first value from `floor` on that is this site's; NULL outside a group.
 CREATE FUNCTION pgquorum_internal.own_value(layout pgquorum_internal.replicated_sequence, floor numeric) RETURNS numeric

@@ -3,12 +3,13 @@
 -- the others take from there what they lack, as the transactions that they were, while everybody goes on writing.
 
 CREATE FUNCTION pgquorum_internal.received_of(site integer, newest boolean) RETURNS pg_lsn
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_received_of';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'pgquorum_received_of';
 COMMENT ON FUNCTION pgquorum_internal.received_of(integer, boolean) IS
   'up to which position this site has another one''s changes; or from which on it could give them to others, null: it cannot';
 
 CREATE PROCEDURE pgquorum_internal.forward_changes(record_version integer, lost_site_id integer, site_id integer, from_lsn pg_lsn)
-LANGUAGE c AS '$libdir/pgquorum_replication', 'pgquorum_forward_changes';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_forward_changes';
 COMMENT ON PROCEDURE pgquorum_internal.forward_changes(integer, integer, integer, pg_lsn) IS
   'sends what this site has received of a lost one, as long as the other listens';
 

@@ -21,21 +21,21 @@ CREATE TABLE pgquorum_internal.replication_difference (
 CREATE INDEX ON pgquorum_internal.replication_difference (verification);
 
 CREATE FUNCTION pgquorum_internal.send_to_sites(conninfo text[], statement text[]) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_send_to_sites';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_send_to_sites';
 COMMENT ON FUNCTION pgquorum_internal.send_to_sites(text[], text[]) IS
   'starts a statement at each of several sites; the links stay open until the transaction ends';
 CREATE FUNCTION pgquorum_internal.answers_of_sites() RETURNS text[]
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_answers_of_sites';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_answers_of_sites';
 COMMENT ON FUNCTION pgquorum_internal.answers_of_sites() IS 'first values of the statements that were sent';
 CREATE FUNCTION pgquorum_internal.wal_barrier() RETURNS pg_lsn
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_wal_barrier';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_wal_barrier';
 COMMENT ON FUNCTION pgquorum_internal.wal_barrier() IS 'a position behind every write that can be seen, on disk';
 CREATE FUNCTION pgquorum_internal.report_verification(relation oid, tables bigint, tables_done bigint, row_count bigint,
   rows_done bigint, differing bigint) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_report_verification';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_report_verification';
 CREATE FUNCTION pgquorum_internal.verifications_under_way(OUT pid integer, OUT relation oid, OUT tables bigint,
   OUT tables_done bigint, OUT row_count bigint, OUT rows_done bigint, OUT differing bigint) RETURNS SETOF record
-LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_verifications_under_way';
+LANGUAGE c VOLATILE PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_verifications_under_way';
 
 -- ---- all sites at once -----------------------------------------------------------------------------------
 

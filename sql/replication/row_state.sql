@@ -209,7 +209,7 @@ $$;
 
 CREATE FUNCTION system.row_versions(table_name regclass, OUT key jsonb, OUT site_id integer, OUT written_at timestamptz,
   OUT shown boolean, OUT deleted boolean, OUT row_value json) RETURNS SETOF record
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_row_versions';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_row_versions';
 COMMENT ON FUNCTION system.row_versions(regclass) IS
   'rows with several concurrent versions from different sites; the next write of such a row replaces all of them';
 
@@ -267,13 +267,13 @@ COMMENT ON FUNCTION system.choose_row_version(regclass, jsonb, integer) IS
 -- ---- for sites that join, and for what is over ---------------------------------------------------------------
 
 CREATE FUNCTION pgquorum_internal.row_knowledge(relation oid, place tid) RETURNS bytea
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_row_knowledge';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_row_knowledge';
 CREATE FUNCTION pgquorum_internal.kept_knowledge(relation oid, key bytea) RETURNS bytea
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_kept_knowledge';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_kept_knowledge';
 CREATE FUNCTION pgquorum_internal.shrink_state(relation oid, key bytea, forgettable timestamptz) RETURNS boolean
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_shrink_state';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_shrink_state';
 CREATE FUNCTION pgquorum_internal.reshape_states(relation regclass) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_reshape_states';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_reshape_states';
 
 -- The table's own rights decide what they show and write.
 GRANT EXECUTE ON FUNCTION system.row_versions(regclass), system.choose_row_version(regclass, jsonb, integer) TO PUBLIC;

@@ -4,7 +4,7 @@
 -- object's owner, in a restricted operation. Owners borrow the privileges that this takes until the dump's own grants are run.
 
 CREATE FUNCTION pgquorum_internal.dump_schema(conninfo text, excluded_tables text[]) RETURNS SETOF text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_dump_schema';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_dump_schema';
 
 CREATE FUNCTION pgquorum_internal.application_schemas() RETURNS SETOF regnamespace
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$

@@ -4,18 +4,18 @@
 -- it: it is spread again, and the next values are reserved for the issuing site. No row of an open sequence ever commits.
 
 CREATE FUNCTION pgquorum_internal.nextval(regclass) RETURNS bigint
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_nextval';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_nextval';
 COMMENT ON FUNCTION pgquorum_internal.nextval(regclass) IS 'takes the place of pg_catalog.nextval() in plans';
 CREATE FUNCTION pgquorum_internal.next_identity(internal) RETURNS bigint
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_next_identity';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_next_identity';
 COMMENT ON FUNCTION pgquorum_internal.next_identity(internal) IS 'takes the place of an identity column''s default in plans';
 GRANT EXECUTE ON FUNCTION pgquorum_internal.nextval(regclass), pgquorum_internal.next_identity(internal) TO PUBLIC;
 
 CREATE FUNCTION pgquorum_internal.close_sequence_at_commit(seq regclass) RETURNS void
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_close_sequence_at_commit';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_close_sequence_at_commit';
 -- The first unused value; NULL if its block does not lie below `below`, or the sequence is in ordinary use.
 CREATE FUNCTION pgquorum_internal.draw_reserved(seq regclass, block bigint, below bigint) RETURNS bigint
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_draw_reserved';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_draw_reserved';
 
 -- ---- at each site --------------------------------------------------------------------------------------------
 

@@ -2,14 +2,14 @@
 -- server at its address, and any other one with its catalog is a copy (docs/design/0029).
 
 CREATE FUNCTION pgquorum_internal.uri_as_keywords(uri text) RETURNS text
-LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_uri_as_keywords';
+LANGUAGE c IMMUTABLE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_uri_as_keywords';
 
 CREATE FUNCTION pgquorum_internal.site_server_id() RETURNS text
-LANGUAGE c STABLE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_site_server_id';
+LANGUAGE c STABLE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_site_server_id';
 
 -- ask_site() without site_hello(). Only for finding out who is there.
 CREATE FUNCTION pgquorum_internal.probe_site(conninfo text, statement text) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_probe_site';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_probe_site';
 
 -- NULL unless a primary with the catalog of that site answers.
 CREATE FUNCTION pgquorum_internal.server_id_at(conninfo text, site integer) RETURNS text

@@ -6,7 +6,7 @@ ALTER TABLE pgquorum_internal.replication_site ENABLE ROW LEVEL SECURITY,
   ALTER conninfo SET STORAGE MAIN, ALTER parent_conninfo SET STORAGE MAIN;
 
 CREATE FUNCTION pgquorum_internal.ask_site_privately(conninfo text, statement text, VARIADIC parameters text[]) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_ask_site';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_ask_site';
 COMMENT ON FUNCTION pgquorum_internal.ask_site_privately(text, text, text[]) IS 'ask_site() with parameters that the other site does not log';
 
 -- Keeps the caller's statement, and the values in it, out of the server log for the rest of the transaction, as far as it is not

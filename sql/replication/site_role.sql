@@ -10,7 +10,7 @@ $$;
 
 -- Whether the session is that of another site without superuser rights, also inside a SECURITY DEFINER function.
 CREATE FUNCTION pgquorum_internal.is_restricted_site() RETURNS boolean
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_is_restricted_site';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_is_restricted_site';
 
 -- Such a site can add, change and remove only the tables of roles that it has been granted.
 CREATE FUNCTION pgquorum_internal.check_site_access(target regclass) RETURNS regclass

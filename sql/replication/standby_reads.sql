@@ -2,7 +2,7 @@
 -- that has. It knows no address at which it could ask its primary in SQL, but every other site does.
 
 CREATE FUNCTION pgquorum_internal.note_awaited() RETURNS void
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_note_awaited';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_note_awaited';
 COMMENT ON FUNCTION pgquorum_internal.note_awaited() IS 'keeps a router from sending the client''s later reads to a server that is behind this one';
 
 -- A position behind every commit that is visible here; NULL on a standby.

@@ -22,7 +22,7 @@ CREATE TABLE pgquorum_internal.pending_copy (
 );
 
 CREATE FUNCTION pgquorum_internal.distribute_at_commit() RETURNS void
-LANGUAGE c VOLATILE PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_distribute_at_commit';
+LANGUAGE c VOLATILE PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_distribute_at_commit';
 
 -- ---- at one site ---------------------------------------------------------------------------------------------
 

@@ -1,7 +1,7 @@
 -- Multi-master: what identifies the rows of a table, and when a table without a primary key can be updated (docs/design/0032).
 
 CREATE FUNCTION pgquorum_internal.key_index(target regclass) RETURNS oid
-LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_key_index';
+LANGUAGE c STABLE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_key_index';
 COMMENT ON FUNCTION pgquorum_internal.key_index(regclass) IS
   'the primary key, or else the unique index over NOT NULL columns that every site chooses; NULL: the table has no key';
 

@@ -6,15 +6,15 @@
 -- it reaches gets the owner's path.
 
 CREATE FUNCTION pgquorum_internal.query_as_owner(target regclass, head text, tail text) RETURNS SETOF text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_query_as_owner';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_query_as_owner';
 COMMENT ON FUNCTION pgquorum_internal.query_as_owner(regclass, text, text) IS 'first column of a query that the table''s owner runs';
 
 CREATE FUNCTION pgquorum_internal.write_as_owner(target regclass, head text, tail text) RETURNS bigint
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_write_as_owner';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_write_as_owner';
 COMMENT ON FUNCTION pgquorum_internal.write_as_owner(regclass, text, text) IS 'number of rows changed by a statement that the table''s owner runs';
 
 CREATE FUNCTION pgquorum_internal.plan_as_owner(target regclass, head text, tail text) RETURNS SETOF text
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_plan_as_owner';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS 'MODULE_PATHNAME', 'pgquorum_plan_as_owner';
 COMMENT ON FUNCTION pgquorum_internal.plan_as_owner(regclass, text, text) IS
   'names of open cursors for a query that the table''s owner plans and the caller runs; it must not compute with the table''s columns';
 

@@ -1,22 +1,23 @@
 -- Multi-master: how changes come from this site to others. Their workers call these.
 
 CREATE FUNCTION pgquorum_internal.peer_position(site_id integer, is_new boolean) RETURNS pg_lsn
-LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE AS '$libdir/pgquorum_replication', 'pgquorum_peer_position';
+LANGUAGE c VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'pgquorum_peer_position';
 COMMENT ON FUNCTION pgquorum_internal.peer_position(integer, boolean) IS
   'position from which on this site keeps its changes for another one; makes one for a new site; null: nothing is kept';
 
 CREATE PROCEDURE pgquorum_internal.send_changes(record_version integer, own_site_id integer, site_id integer, from_lsn pg_lsn)
-LANGUAGE c AS '$libdir/pgquorum_replication', 'pgquorum_send_changes';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_send_changes';
 COMMENT ON PROCEDURE pgquorum_internal.send_changes(integer, integer, integer, pg_lsn) IS
   'sends this site''s changes to another one, as long as it listens';
 
 CREATE FUNCTION pgquorum_internal.senders(OUT pid integer, OUT relation oid, OUT sent bigint, OUT received bigint,
   OUT durable bigint, OUT sent_bytes bigint, OUT received_us bigint, OUT durable_us bigint, OUT applied_us bigint) RETURNS SETOF record
-LANGUAGE c VOLATILE PARALLEL RESTRICTED AS '$libdir/pgquorum_replication', 'pgquorum_senders';
+LANGUAGE c VOLATILE PARALLEL RESTRICTED AS 'MODULE_PATHNAME', 'pgquorum_senders';
 COMMENT ON FUNCTION pgquorum_internal.senders() IS 'status reported by the sender processes; a lag of -1 is unknown';
 
 CREATE FUNCTION pgquorum_internal.stream_stall(stage text, site_id integer) RETURNS text
-LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_stream_stall';
+LANGUAGE c VOLATILE STRICT PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_stream_stall';
 COMMENT ON FUNCTION pgquorum_internal.stream_stall(text, integer) IS 'why stage decode (site 0), send or apply stands still; NULL: it does not';
 
 CREATE FUNCTION pgquorum_internal.outbound_stall(site_id integer) RETURNS text
@@ -54,7 +55,7 @@ $$;
 COMMENT ON FUNCTION pgquorum_internal.reported_activity() IS 'last status reported by the apply workers, unless they have stalled since';
 
 CREATE FUNCTION pgquorum_internal.spool_state(OUT decoded_lsn pg_lsn, OUT spooled_bytes bigint, OUT write_delay_ms integer)
-LANGUAGE c VOLATILE PARALLEL SAFE AS '$libdir/pgquorum_replication', 'pgquorum_spool_state';
+LANGUAGE c VOLATILE PARALLEL SAFE AS 'MODULE_PATHNAME', 'pgquorum_spool_state';
 COMMENT ON FUNCTION pgquorum_internal.spool_state() IS 'status reported by the decoder process';
 
 CREATE VIEW system.replication_spool AS

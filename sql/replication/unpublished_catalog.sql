@@ -1,4 +1,4 @@
--- The extension's tables are in no publication (extension/replication/unpublished_catalog.h).
+-- The extension's tables are in no publication (extension/guards/unpublished_catalog.h).
 
 -- Stands in plans for pg_get_publication_tables().
 CREATE FUNCTION pgquorum_internal.publication_tables(internal) RETURNS SETOF record

@@ -6,10 +6,10 @@ RETURNS SETOF record LANGUAGE c VOLATILE STRICT PARALLEL RESTRICTED AS 'MODULE_P
 
 -- JSON with timeline, lsn and time of the last commit at the group, if its watermark does not show that yet.
 CREATE FUNCTION pgquorum_internal.unrecorded_commit(group_id integer) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_unrecorded_commit';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_unrecorded_commit';
 -- For a group whose WAL may be another from now on.
 CREATE FUNCTION pgquorum_internal.forget_commit_position(group_id integer) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_forget_commit_position';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_forget_commit_position';
 
 -- The resolver has got a connection to these groups. A loss counts for the others too.
 CREATE FUNCTION pgquorum_internal.record_served_groups(groups bigint) RETURNS void

@@ -27,10 +27,10 @@ $$;
 
 -- Keeps every transaction of this server from committing at a group.
 CREATE FUNCTION pgquorum_internal.hold_all_commits(held boolean) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_hold_all_commits';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_hold_all_commits';
 -- Has the groups' backups checked at once.
 CREATE FUNCTION pgquorum_internal.wake_backup_check() RETURNS void
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_wake_backup_check';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_wake_backup_check';
 
 -- `closures` has what shard_close_barrier() returned, by the key of the group. False unless all were still closed.
 CREATE FUNCTION pgquorum_internal.open_barriers(groups pgquorum_internal.shard_group[], closures jsonb) RETURNS boolean

@@ -95,7 +95,7 @@ CREATE TABLE pgquorum_internal.shard_move (
 ) USING heap;
 
 CREATE FUNCTION pgquorum_internal.shard_catalog_changed() RETURNS trigger
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_catalog_changed';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_catalog_changed';
 CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.shard_group
 FOR EACH ROW EXECUTE FUNCTION pgquorum_internal.shard_catalog_changed();
 CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON pgquorum_internal.shard_chunk
@@ -115,54 +115,54 @@ FROM (SELECT relid, key, chunks FROM pgquorum_internal.shard_table UNION ALL TAB
 LEFT JOIN pg_catalog.pg_attribute ON attrelid = relid AND attnum = key;
 
 CREATE FUNCTION pgquorum_internal.distributed_handler(internal) RETURNS table_am_handler
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_distributed_handler';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_distributed_handler';
 CREATE ACCESS METHOD distributed TYPE TABLE HANDLER pgquorum_internal.distributed_handler;
 COMMENT ON ACCESS METHOD distributed IS 'the rows are at shard groups; set by system.distribute_table()';
 
 CREATE FUNCTION pgquorum_internal.fragment(internal) RETURNS SETOF record STABLE PARALLEL RESTRICTED
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_fragment';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_fragment';
 
 -- The first value of a statement that runs at a group, in this transaction. Empty text becomes NULL.
 CREATE FUNCTION pgquorum_internal.at_group(group_id integer, statement text, writes boolean DEFAULT true) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_at_group';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_at_group';
 -- The same in a transaction of its own, at a group that need not know this coordinator.
 CREATE FUNCTION pgquorum_internal.ask_group(name text, conninfo text, hosts text, ports text, statement text,
                                             timeout_ms integer DEFAULT 30000) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_ask_group';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_ask_group';
 
 -- conninfo_of_caller() in keyword form; NULL if it is invalid.
 CREATE FUNCTION pgquorum_internal.normal_conninfo(conninfo text) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_normal_conninfo';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_normal_conninfo';
 -- JSON with id, epoch and lossless_since. Raises unless this is the primary of a cluster.
 CREATE FUNCTION pgquorum_internal.coordinator_state() RETURNS text
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_coordinator_state';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_coordinator_state';
 CREATE FUNCTION pgquorum_internal.group_status(group_id integer) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_group_status';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_group_status';
 -- Why sessions wait for a group whose primary has started anew; NULL if they do not.
 CREATE FUNCTION pgquorum_internal.pending_check(group_id integer) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_pending_check';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_pending_check';
 REVOKE ALL ON FUNCTION pgquorum_internal.pending_check FROM PUBLIC;
 CREATE FUNCTION pgquorum_internal.reset_group(group_id integer, settled boolean) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_reset_group';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_reset_group';
 CREATE FUNCTION pgquorum_internal.wake_resolver() RETURNS void
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_wake_resolver';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_wake_resolver';
 -- Waits for the transactions that use the chunk, and keeps others out.
 CREATE FUNCTION pgquorum_internal.lock_chunk(chunk integer) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_lock_chunk';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_lock_chunk';
 CREATE FUNCTION pgquorum_internal.hold_commits(held boolean) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_hold_commits';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_hold_commits';
 CREATE FUNCTION pgquorum_internal.pace_copies(percent integer) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_pace_copies';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_pace_copies';
 
 CREATE FUNCTION pgquorum_internal.storage_type(type oid) RETURNS oid STABLE STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_storage_type';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_storage_type';
 CREATE FUNCTION pgquorum_internal.hash_family(type oid) RETURNS oid STABLE STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_hash_family';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_hash_family';
 CREATE FUNCTION pgquorum_internal.chunk_of_key(key anyelement, chunks integer) RETURNS integer IMMUTABLE
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_chunk_of_key';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_chunk_of_key';
 -- The value of a column in the rows that are older than it, as a group stores it.
 CREATE FUNCTION pgquorum_internal.stored_missing_value(relid oid, attnum smallint) RETURNS text STABLE STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_stored_missing_value';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_stored_missing_value';
 
 CREATE FUNCTION pgquorum_internal.member_conninfo(node text) RETURNS text
 LANGUAGE sql SET search_path = pg_catalog, pg_temp

@@ -153,7 +153,7 @@ $$;
 
 -- Whether this transaction has created it.
 CREATE FUNCTION pgquorum_internal.is_new_table(target oid) RETURNS boolean STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_is_new_table';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_is_new_table';
 REVOKE ALL ON FUNCTION pgquorum_internal.is_new_table FROM PUBLIC;
 
 -- The comment tells a group that an older snapshot misses no row in the chunk (shard/ownership.cpp).

@@ -2,7 +2,7 @@
 -- fragments decode the values (extension/sharding/plan/extension_calls.h).
 
 CREATE FUNCTION pgquorum_internal.stored_value(bytes bytea, of_type anyelement) RETURNS anyelement IMMUTABLE PARALLEL SAFE
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_stored_value';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_stored_value';
 
 -- plan/group_objects.cpp has its twin.
 CREATE FUNCTION pgquorum_internal.extension_signature(extension oid) RETURNS text

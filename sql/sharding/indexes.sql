@@ -2,7 +2,7 @@
 
 -- Runs a statement for each of the table's chunks, each in a transaction of its own. The chunk's schema and a dot go between the parts.
 CREATE FUNCTION pgquorum_internal.at_chunks_alone(target oid, before text, after text) RETURNS void STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_at_chunks_alone';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_at_chunks_alone';
 
 -- The same in this transaction.
 CREATE FUNCTION pgquorum_internal.at_chunks(t pgquorum_internal.shard_table, before text, after text) RETURNS bigint

@@ -36,10 +36,10 @@ END
 $$;
 
 CREATE FUNCTION pgquorum_internal.shard_call(request bytea) RETURNS bytea STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_call';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_call';
 -- Raises unless this is a primary with a lease.
 CREATE FUNCTION pgquorum_internal.shard_timeline() RETURNS bigint
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_timeline';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_timeline';
 
 CREATE FUNCTION pgquorum_internal.shard_is_asynchronous() RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -144,7 +144,7 @@ $$;
 
 -- Whether this server's history has the WAL up to there. `timeline` is a tag (extension/sharding/commit_position.cpp).
 CREATE FUNCTION pgquorum_internal.shard_has_commit(timeline bigint, lsn pg_lsn) RETURNS boolean STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_has_commit';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_has_commit';
 
 -- Follows shard_hello(), with the highest watermark that the coordinator knows, and the last commit since.
 CREATE FUNCTION pgquorum_internal.shard_check_watermark(known timestamptz, latest jsonb) RETURNS void SECURITY DEFINER

@@ -2,7 +2,7 @@
 
 -- The first value of a statement, which runs as a superuser in a transaction of its own. NULL in a database without the extension.
 CREATE FUNCTION pgquorum_internal.ask_database(database name, statement text) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_ask_database';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_ask_database';
 
 -- Only for a login that could read and write the same files by itself.
 CREATE FUNCTION pgquorum_internal.shard_configure_backup(number integer, repository text, encrypt boolean, timeout interval) RETURNS void
@@ -21,10 +21,10 @@ $$;
 
 -- Holds back the one-phase commits of all coordinators at this server, for 10 s at most (sharding/barrier.h).
 CREATE FUNCTION pgquorum_internal.shard_close_barrier() RETURNS bigint
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_close_barrier';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_close_barrier';
 -- In any session. False if it has opened by itself.
 CREATE FUNCTION pgquorum_internal.shard_open_barrier(closure bigint) RETURNS boolean STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_open_barrier';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_open_barrier';
 REVOKE ALL ON FUNCTION pgquorum_internal.shard_close_barrier, pgquorum_internal.shard_open_barrier FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgquorum_internal.shard_close_barrier, pgquorum_internal.shard_open_barrier TO pgquorum_shard;
 

@@ -35,11 +35,11 @@ $$;
 
 -- For a standby: the first value, the increment and the number of values that a session may cache.
 CREATE FUNCTION pgquorum_internal.reserve_values(sequence oid) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_reserve_values';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_reserve_values';
 
 -- For the resolver: timeline, WAL position and age in microseconds of this standby's last commit under that version; or NULL.
 CREATE FUNCTION pgquorum_internal.standby_commit(group_id integer, version bigint) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_standby_commit';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_standby_commit';
 
 -- For the resolver: each distributed table, and the rows that this server has inserted.
 CREATE FUNCTION pgquorum_internal.inserted_rows() RETURNS text
@@ -49,7 +49,7 @@ $$;
 
 -- At a group: the version that it admits, and the time and age of a standby's last commit, in microseconds.
 CREATE FUNCTION pgquorum_internal.shard_admission(raises boolean) RETURNS text STRICT
-LANGUAGE c AS '$libdir/pgquorum_sharding', 'pgquorum_shard_admission';
+LANGUAGE c AS 'MODULE_PATHNAME', 'pgquorum_shard_admission';
 
 -- Raises the version, and waits for the holders of LockKind::kAdmitted. They may be waiting for the caller, or belong to a frozen
 -- standby, so they are ended after two seconds.

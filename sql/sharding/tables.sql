@@ -62,7 +62,7 @@ BEGIN
       HINT = 'Call system.undistribute_table() first.';
   END IF;
   PERFORM pgquorum_internal.register_tree(target, key, chunks);
-  -- extension/sharding/preload/decoding.cpp warns the readers of the same slots.
+  -- extension/sharding/hooks/decoding.cpp warns the readers of the same slots.
   IF EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND plugin !~ '^(pgoutput$|pgquorum_)') THEN
     RAISE WARNING 'logical decoding will skip the rows of table %', target USING HINT = 'See pg_replication_slots for who decodes this database.';
   END IF;

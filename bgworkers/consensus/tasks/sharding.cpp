@@ -49,8 +49,8 @@ class ShardingTask : public Task {
   static constexpr failover::TimeNs kInterval = 250 * failover::kMs;
 
   static bool StartLauncher() {
-    BackgroundWorker worker = pg::Helper("pgquorum_sharding", "pgquorum_sharding_launcher_main",
-                                         "pgquorum sharding launcher");
+    BackgroundWorker worker =
+        pg::Helper("pgquorum", "pgquorum_sharding_launcher_main", "pgquorum sharding launcher");
     worker.bgw_notify_pid = 0;
     return RegisterDynamicBackgroundWorker(&worker, nullptr);
   }

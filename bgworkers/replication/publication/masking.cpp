@@ -17,11 +17,16 @@ extern "C" {
 #include "bgworkers/replication/publication/publication_rows.h"
 #include "bgworkers/replication/signed_message.h"
 #include "pgcommon/compat_module.h"
+#include "pgcommon/capabilities.h"
 
 PGQUORUM_EXPORT const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void);
 const Pg_magic_struct* PG_MAGIC_FUNCTION_NAME(void) {
   static const Pg_magic_struct magic = PGQUORUM_MAGIC_DATA;
   return &magic;
+}
+
+PGQUORUM_EXPORT void _PG_init(void) {
+  pgquorum::capabilities::RequireFromCore(pgquorum::capabilities::Capability::kMultimaster);
 }
 
 namespace pgquorum::replication::publication {

@@ -14,6 +14,7 @@ extern "C" {
 #include "bgworkers/replication/send/peer_positions.h"
 #include "bgworkers/replication/shown_numbers.h"
 #include "pgcommon/compat_replication.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::replication::server {
 
@@ -59,7 +60,7 @@ PGQUORUM_FUNCTION(pgquorum_report_verification) {
   PG_RETURN_VOID();
 }
 
-PGQUORUM_FUNCTION(pgquorum_verifications_under_way) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_verifications_under_way) {
   using namespace pgquorum::replication::server;
   return ShownNumbersOfAll(fcinfo, kMark, kNumbers);
 }

@@ -2,6 +2,7 @@
 
 #include "pgcommon/memory_policy.h"
 #include "pgcommon/stopwatch.h"
+#include "pgcommon/capabilities.h"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -155,7 +156,7 @@ PGQUORUM_FUNCTION(pgquorum_quorum_writes) {
 }
 
 // Position up to which changes can be sent, bytes in the spool, delay of writers in ms.
-PGQUORUM_FUNCTION(pgquorum_spool_state) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_spool_state) {
   using namespace pgquorum::replication::server;
   SpoolState state = ReadSpoolState();
   TupleDesc descriptor = nullptr;

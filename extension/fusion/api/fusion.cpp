@@ -14,6 +14,7 @@ extern "C" {
 #include "pgcommon/rows.h"
 #include "pgcommon/guc.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::api {
 namespace {
@@ -155,7 +156,7 @@ Datum OneRow(FunctionCallInfo fcinfo, Put put) {
 }  // namespace
 }  // namespace pgquorum::api
 
-PGQUORUM_FUNCTION(pgquorum_fusion_storage) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_storage) {
   pgquorum::api::PutStorage(pgquorum::api::BeginRows(fcinfo));
   return 0;
 }
@@ -165,23 +166,23 @@ PGQUORUM_FUNCTION(pgquorum_fusion_repairs) {
   PG_RETURN_INT64(memory == nullptr ? 0 : static_cast<int64>(memory->repairs.load()));
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_recovery_progress) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_recovery_progress) {
   pgquorum::api::PutRecoveryProgress(pgquorum::api::BeginRows(fcinfo));
   return 0;
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_cache) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_cache) {
   return pgquorum::api::OneRow(fcinfo, pgquorum::api::PutCache);
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_redo) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_redo) {
   return pgquorum::api::OneRow(fcinfo, pgquorum::api::PutRedo);
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_checkpoint) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_checkpoint) {
   return pgquorum::api::OneRow(fcinfo, pgquorum::api::PutCheckpoint);
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_transactions) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_transactions) {
   return pgquorum::api::OneRow(fcinfo, pgquorum::api::PutTransactions);
 }

@@ -3,6 +3,7 @@
 
 #include "pgcommon/rows.h"
 #include "extension/fusion/instance/redo_shipper.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::api {
 namespace {
@@ -44,12 +45,12 @@ PGQUORUM_FUNCTION(pgquorum_fusion_stage) {
   PG_RETURN_NULL();
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_cut) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_cut) {
   pgquorum::fusion::server::AwaitCut();
   PG_RETURN_NULL();
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_backup_progress) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_backup_progress) {
   ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
   const pgquorum::fusion::server::SharedMemory* memory = pgquorum::fusion::server::Memory();
   if (memory == nullptr || memory->backup.pid.load() == 0) {

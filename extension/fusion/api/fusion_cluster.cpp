@@ -10,6 +10,7 @@ extern "C" {
 #include "extension/fusion/engine/engine.h"
 #include "extension/fusion/instance/member.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::api {
 namespace {
@@ -147,7 +148,7 @@ Datum CounterRows(FunctionCallInfo fcinfo,
 }  // namespace
 }  // namespace pgquorum::api
 
-PGQUORUM_FUNCTION(pgquorum_fusion_members) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_members) {
   ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
   if (pgquorum::fusion::server::IsInstance()) {
     pgquorum::api::PutMembers(rows);
@@ -155,7 +156,7 @@ PGQUORUM_FUNCTION(pgquorum_fusion_members) {
   return 0;
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_lock_waits) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_lock_waits) {
   ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
   if (pgquorum::fusion::server::IsInstance()) {
     pgquorum::api::PutWaits(rows);
@@ -163,7 +164,7 @@ PGQUORUM_FUNCTION(pgquorum_fusion_lock_waits) {
   return 0;
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_block_modes) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_block_modes) {
   ReturnSetInfo* rows = pgquorum::api::BeginRows(fcinfo);
   if (pgquorum::fusion::server::Engine* engine = pgquorum::fusion::server::UseIfOpen()) {
     pgquorum::api::PutBlockModes(rows, pgquorum::fusion::FrameAccess(engine->storage));
@@ -171,10 +172,10 @@ PGQUORUM_FUNCTION(pgquorum_fusion_block_modes) {
   return 0;
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_transfers) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_transfers) {
   return pgquorum::api::CounterRows(fcinfo, pgquorum::api::PutTransfers);
 }
 
-PGQUORUM_FUNCTION(pgquorum_fusion_service) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_service) {
   return pgquorum::api::CounterRows(fcinfo, pgquorum::api::PutService);
 }

@@ -6,6 +6,7 @@
 
 #include "pgcommon/rows.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::api {
 namespace {
@@ -38,7 +39,7 @@ Shown Read(fusion::InstanceId instance) {
 }  // namespace
 }  // namespace pgquorum::api
 
-PGQUORUM_FUNCTION(pgquorum_fusion_instances) {
+PGQUORUM_STATUS_FUNCTION(pgquorum_fusion_instances) {
   using namespace pgquorum;  // NOLINT: one function
   ReturnSetInfo* rows = api::BeginRows(fcinfo);
   if (fusion::server::Memory() == nullptr) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "extension/fusion/engine/engine.h"
+#include "pgcommon/capabilities.h"
 
 namespace pgquorum::fusion::server {
 
@@ -24,7 +25,7 @@ Result<bool> Decided(uint64_t external);
 // latest redo thread. While the storage is being opened these are two: the one that was and the one
 // that begins. Without a marker a mount that is missing, an empty directory, would become a new
 // storage.
-inline constexpr char kMarker[] = "pgquorum_fusion";
+inline constexpr const char* kMarker = capabilities::kFusionMarker;
 struct Marker {
   uint64_t storage_id = 0;  // 0: the server has had no storage yet
   Incarnation before;

@@ -29,6 +29,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -120,7 +121,7 @@ int PutWhenPublished(char type, const char* body, std::size_t size) {
 }  // namespace
 
 void WrapNotifyOfInstance() {
-  hooks::AroundBuiltin<F_PG_NOTIFY, NotifyAtInstance>();
+  hooks::AroundBuiltin<hooks::Layer::kFusion, F_PG_NOTIFY, NotifyAtInstance>();
 }
 
 void NotifyOnStandby(const char* channel, const char* payload) {
@@ -186,7 +187,7 @@ void SendNotifyBatch(std::string_view batch) {
     const uint32_t sender = in.U32();
     const char* channel = next_text();
     const char* payload = next_text();
-    hooks::Notify<&hooks::Handlers::notifies_for>(channel, sender);
+    hooks::g_router.name_sender(channel, sender);
     OidFunctionCall2(F_PG_NOTIFY, CStringGetTextDatum(channel), CStringGetTextDatum(payload));
   }
 }

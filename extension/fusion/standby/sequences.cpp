@@ -162,8 +162,8 @@ Datum SetSequenceValue(PGFunction next, FunctionCallInfo fcinfo) {
 
 void WrapSequencesOfInstance() {
   standby_sequences::AddSource({WritesOnStandby, DrawOnInstance});
-  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8, SetSequenceValue>();
-  hooks::AroundBuiltin<F_SETVAL_REGCLASS_INT8_BOOL, SetSequenceValue>();
+  hooks::AroundBuiltin<hooks::Layer::kFusion, F_SETVAL_REGCLASS_INT8, SetSequenceValue>();
+  hooks::AroundBuiltin<hooks::Layer::kFusion, F_SETVAL_REGCLASS_INT8_BOOL, SetSequenceValue>();
 }
 
 void ForgetDrawnValues() {

@@ -16,6 +16,7 @@ extern "C" {
 #include "extension/fusion/standby/standby_plans.h"
 #include "extension/hooks/events.h"
 #include "pgcommon/compat.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -40,7 +41,7 @@ void RequireFusion(Oid relation, LOCKMODE mode) {
 }  // namespace
 
 void RaiseNeedsPrimary(const char* action) {
-  hooks::Notify<&hooks::Handlers::needs_primary>();
+  hooks::g_router.redirect_to_primary();
   g_refused = true;
   ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                   errmsg("cannot %s on a standby instance", action), errhint("%s", PrimaryHint())));

@@ -140,10 +140,6 @@ void Run(RunUtility next, UtilityCall call) {
   } else {
     RunStatement(next, call);
   }
-  if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
-                                 castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {
-    Notify<&Handlers::discard_sequences>();
-  }
 }
 
 }  // namespace pgquorum::hooks::fusion_utility

@@ -1,3 +1,7 @@
+// The entry of Cache Fusion's module. Rows of fusion tables are neither in PostgreSQL's buffers nor
+// in its WAL, so these handlers give them their snapshots, commits and locks, and let a standby
+// instance write. The postmaster of a server with a storage loads the module, for its shared
+// memory.
 #include "extension/fusion/engine/database_copy.h"
 #include "extension/fusion/engine/memory.h"
 #include "extension/fusion/engine/mixed.h"
@@ -24,13 +28,11 @@
 #include "extension/fusion/standby/upserts.h"
 #include "extension/fusion/statements/function_calls.h"
 #include "extension/fusion/statements/fusion_utility.h"
-#include "extension/fusion/statements/handlers.h"
 #include "extension/fusion/statements/heap_truncation.h"
 #include "extension/fusion/statements/relation_info.h"
 #include "extension/fusion/statements/relation_sizes.h"
 #include "extension/fusion/statements/slot_warning.h"
 #include "extension/fusion/statements/swapped_files.h"
-#include "extension/fusion/statements/upgrade_guard.h"
 #include "extension/fusion/table/table_am.h"
 
 extern "C" {
@@ -38,11 +40,15 @@ extern "C" {
 #include "catalog/pg_database.h"
 #include "catalog/pg_inherits.h"
 #include "executor/executor.h"
+#include "storage/shmem.h"
 #include "utils/guc.h"
 }
 
 #include "pgcommon/compat_snapshot.h"
 #include "pgcommon/guard.h"
+#include "extension/hooks/events.h"
+#include "extension/hooks/interfaces.h"
+#include "extension/modules/entry.h"
 
 namespace pgquorum::hooks {
 namespace {
@@ -59,7 +65,6 @@ void RewriteForFusion(Query*& query, const char* /*text*/) {
 }
 
 void NumberSnapshot(const QueryStart& start) {
-  RefuseLiveUpgradeCheck(start.query->sourceText);
   if (start.runs) {
     server::NoteSnapshot(start.query->snapshot);
   }
@@ -177,11 +182,13 @@ void SetTransactionHandlers(Handlers& handlers) {
       server::ForgetNotifications(GetCurrentSubTransactionId());
     }
   };
-  handlers.changes_fusion_tables = server::HasChanges;
+  g_fusion.has_changes = server::HasChanges;
 }
 
 // Only with storage can a query read or write a fusion table.
 void SetStorageHandlers(Handlers& handlers) {
+  handlers.request_memory = [] { RequestAddinShmemSpace(server::MemoryBytes()); };
+  handlers.create_memory = server::CreateMemory;
   handlers.before_query = NumberSnapshot;
   handlers.start_query = StartOnStandby;
   handlers.after_query_start = AdaptPlanState;
@@ -193,22 +200,16 @@ void SetStorageHandlers(Handlers& handlers) {
   };
   handlers.after_decode = WarnOfNewSlot;
   handlers.writes_on_standby = server::WritesOnStandby;
-  handlers.is_open_instance = [] {
+  g_fusion.is_open_instance = [] {
     return server::IsInstance() && server::Memory()->state.load() == server::OpenState::kOpen;
   };
   handlers.discard_sequences = server::ForgetDrawnValues;
   handlers.before_replay = server::FilterReplayedLocks;
-  handlers.listens = server::RegisterListener;
+  g_fusion.register_listener = server::RegisterListener;
 }
-
-}  // namespace
 
 Handlers FusionHandlers() {
   Handlers handlers = {};
-  handlers.create_memory = server::CreateMemory;
-  handlers.before_query = [](const QueryStart& start) {
-    RefuseLiveUpgradeCheck(start.query->sourceText);
-  };
   // A standby learns of fusion tables by WAL alone, and may be promoted.
   handlers.run_utility = fusion_utility::Run;
   // Without the setting, the catalogs may still hold fusion tables, which need their guards.
@@ -232,16 +233,16 @@ Handlers FusionHandlers() {
   return handlers;
 }
 
-void WrapFunctionsOfInstance() {
-  server::WrapSequencesOfInstance();
-  server::WrapNotifyOfInstance();
-  server::WrapHeapVacuumOfInstance();
+void AttachFusion(bool member) {
+  Attach(Part::kFusion, FusionHandlers());
+  if (member && server::Configured()) {
+    server::WrapSequencesOfInstance();
+    server::WrapNotifyOfInstance();
+    server::WrapHeapVacuumOfInstance();
+  }
 }
 
-Handlers FusionUpgradeHandlers() {
-  Handlers handlers = {};
-  handlers.before_query = [](const QueryStart&) { RefuseUpgradeOfFusionTables(); };
-  return handlers;
-}
-
+}  // namespace
 }  // namespace pgquorum::hooks
+
+PGQUORUM_MODULE(pgquorum::hooks::AttachFusion);

@@ -25,6 +25,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/compat_access.h"
+#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -227,8 +228,7 @@ TM_Result Apply(const Change& change, CommandId command, SnapshotData* crosschec
     waiting.Done();
     switch (done.touch.result) {
       case TouchResult::kOk:
-        hooks::Notify<&hooks::Handlers::changed_page>(RelationGetRelid(change.rel),
-                                                      change.at.block());
+        hooks::g_router.note_changed_page(RelationGetRelid(change.rel), change.at.block());
         return TM_Ok;
       case TouchResult::kWait:
         return TM_BeingModified;

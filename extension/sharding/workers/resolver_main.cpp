@@ -6,6 +6,8 @@
 #include "extension/sharding/workers/worker.h"
 #include "sharding/deadlocks.h"
 #include "pgcommon/boundary.h"
+#include "pgcommon/capabilities.h"
+#include "pgcommon/shmem.h"
 
 extern "C" {
 #include "executor/spi.h"
@@ -343,6 +345,7 @@ PGQUORUM_EXPORT void pgquorum_sharding_resolver_main(Datum database) {
   pg::Boundary([] {
     Status status;
     for (sharding::Resolver resolver; status.ok() && resolver.RunRound();) {
+      capabilities::NoteUse(capabilities::Capability::kSharding, shmem::BootTimeNs());
       const long pause_ms = resolver.PauseMs();
       status = pg::Try([pause_ms] { sharding::IdleFor(pause_ms); });
     }

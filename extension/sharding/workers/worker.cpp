@@ -5,36 +5,18 @@
 #include "pgcommon/worker.h"
 
 extern "C" {
-#include "access/genam.h"
-#include "catalog/pg_database.h"
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
-#include "utils/array.h"
 #include "utils/syscache.h"
 }
 
 #include "pgcommon/compat.h"
-
-#include <algorithm>
+#include "pgcommon/coordinator_mark.h"
 
 namespace pgquorum::sharding {
 namespace {
-
-// A database with shard groups grants CONNECT to the role pgquorum_coordinator. That mark can be
-// read without a connection to it, reaches the standbys, and goes with DROP DATABASE.
-bool IsMarked(HeapTuple database, TupleDesc columns, Oid role) {
-  bool is_null = false;
-  const Datum value = heap_getattr(database, Anum_pg_database_datacl, columns, &is_null);
-  // Nor can a TOAST table be read: the resolver will see for itself.
-  if (is_null || VARATT_IS_EXTERNAL(DatumGetPointer(value))) {
-    return !is_null;
-  }
-  Oid* roles = nullptr;
-  const int count = aclmembers(DatumGetAclP(value), &roles);
-  return std::find(roles, roles + count, role) != roles + count;
-}
 
 void LaunchResolvers() {
   for (CoordinatorSlot& slot : Shared().coordinators) {
@@ -43,16 +25,10 @@ void LaunchResolvers() {
       slot.database = InvalidOid;
     }
   }
-  const Oid role = get_role_oid("pgquorum_coordinator", true);
-  Relation databases = table_open(DatabaseRelationId, AccessShareLock);
-  SysScanDesc scan = systable_beginscan(databases, InvalidOid, false, nullptr, 0, nullptr);
-  while (HeapTuple tuple = systable_getnext(scan)) {
-    if (OidIsValid(role) && IsMarked(tuple, databases->rd_att, role)) {
-      ClaimSlot(reinterpret_cast<Form_pg_database>(GETSTRUCT(tuple))->oid);
-    }
+  const List* marked = MarkedDatabases();
+  for (int i = 0; i < list_length(marked); ++i) {
+    ClaimSlot(list_nth_oid(marked, i));
   }
-  systable_endscan(scan);
-  table_close(databases, AccessShareLock);
   for (const CoordinatorSlot& slot : Shared().coordinators) {
     if (OidIsValid(slot.database) && slot.resolver_pid == 0) {
       StartWorker("resolver", slot.database);
@@ -135,9 +111,7 @@ void IdleFor(long timeout_ms) {
 
 }  // namespace pgquorum::sharding
 
-PGQUORUM_EXPORT void pgquorum_sharding_launcher_main(Datum /*argument*/) {
-  pgquorum::sharding::ConnectWorker(InvalidOid);
-  StartTransactionCommand();
+// For extension/modules/coordinator_probe.cpp, in a transaction without a database.
+PGQUORUM_EXPORT void pgquorum_sharding_launch_resolvers() {
   pgquorum::sharding::LaunchResolvers();
-  CommitTransactionCommand();
 }

@@ -24,6 +24,8 @@ def uninstall_removes_what_install_put_there(test):
     installed = files_below(target)
     assert installed >= {"pgquorum", "pgquorum.control", "pgquorum.so", "pgquorum_worker.so", "pgquorum_replication.so",
                          "pgquorum_archive.so", "pgquorum_flashback.so", "pgquorum_publication.so", "pgquorum_sharding.so",
+                         "pgquorum_router.so", "pgquorum_fusion.so", "pgquorum_replication_hooks.so", "pgquorum_crdt_types.so",
+                         "pgquorum_sharding_hooks.so",
                          "pgquorum--0.1.0.sql", "pgquorum--0.2.0.sql", "pgquorum--0.2.0--0.3.0.sql",
                          "pgquorum--0.3.0.sql", "pgquorum--0.3.0--0.4.0.sql",
                          "pgquorum--0.1.0--0.2.0.sql", "pgquorum.1", "_pgquorum", "pgquorum.fish"}, installed

@@ -11,8 +11,8 @@ from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.routing import Routed
 
 WHERE = "SELECT current_setting('port')"
-ORDER = {"after_analysis": "settings backup member router", "before_plan": "api router member",
-         "before_query": "settings router member replication fusion", "after_utility": "settings router member",
+ORDER = {"after_analysis": "backup member router", "before_plan": "modules api router guards member",
+         "before_query": "modules api settings router member replication", "after_utility": "settings router member",
          "check_commit": "replication router sharding", "end_transaction": "replication member router sharding"}
 
 
@@ -126,6 +126,7 @@ def a_removed_member_loses_its_backends(_, cluster):
 def the_router_has_its_place_in_the_order_of_events(_, cluster):
     """regress/sql/event_order.sql shows the order on a server that is no member."""
     with contextlib.closing(cluster.admin()) as session, session.cursor() as cursor:
+        cursor.execute("LOAD '$libdir/pgquorum_replication'; LOAD '$libdir/pgquorum_sharding'")
         cursor.execute("CREATE FUNCTION pg_temp.trace(boolean) RETURNS text LANGUAGE c"
                        " AS '$libdir/pgquorum', 'pgquorum_trace_events'")
         for statement in ("SELECT pg_temp.trace(true)", "CREATE TEMP TABLE traced AS SELECT 1", "SELECT pg_temp.trace(false)"):

@@ -1,0 +1,30 @@
+// What a module that calls the core has of it, beside the table of events.
+#pragma once
+
+#include "pgcommon/pg.h"
+#include "pgcommon/version.h"
+
+namespace pgquorum::modules {
+
+struct Entry {
+  const char* version;
+  int server_version;
+  // Fills in the table of events, once in a process. Null in a module that has no handlers.
+  void (*attach)(bool member);
+};
+
+inline constexpr char kEntrySymbol[] = "pgquorum_module_entry";
+
+// Whether the present transaction has already run a statement. A module that is being attached has
+// missed its events.
+bool TransactionHasRun();
+
+// The library to which pgquorum.so forwards an SQL function; null if the function is its own.
+const char* LibraryOf(const char* symbol);
+
+}  // namespace pgquorum::modules
+
+// Each module has this once, in place of _PG_init: the core loads it, not PostgreSQL.
+#define PGQUORUM_MODULE(attach)                                              \
+  PGQUORUM_EXPORT const ::pgquorum::modules::Entry pgquorum_module_entry = { \
+      ::pgquorum::kVersion, PG_MAJORVERSION_NUM, attach}
