@@ -4,6 +4,7 @@
 #include "extension/sharding/session/common_snapshot.h"
 #include "extension/sharding/session/exported_snapshot.h"
 #include "extension/sharding/session/participant.h"
+#include "pgcommon/internal_table.h"
 
 extern "C" {
 #include "tcop/pquery.h"
@@ -29,6 +30,12 @@ bool RunsMaintenance() {
   const CommandTag tag = ActivePortal == nullptr ? CMDTAG_UNKNOWN : ActivePortal->commandTag;
   return !IsTransactionBlock() && (tag == CMDTAG_CREATE_INDEX || tag == CMDTAG_DROP_INDEX ||
                                    tag == CMDTAG_REINDEX || tag == CMDTAG_VACUUM);
+}
+
+// There was no group at which to take the snapshot, and a later one would show later commits.
+bool PredatesGroups() {
+  return XactIsoLevel == XACT_REPEATABLE_READ &&
+         !pg::HasInternalRow("shard_group", InvalidOid, 0, GetTransactionSnapshot());
 }
 
 }  // namespace
@@ -87,6 +94,9 @@ void RequireTransactionSnapshot(GroupSet groups) {
         "Export it with pg_export_snapshot() at REPEATABLE READ, and import it at that level.");
   }
   PinChunks(LockKind::kAllChunks);
+  if (g_kept.state == TransactionSnapshot::State::kNotTaken && PredatesGroups()) {
+    g_kept.state = TransactionSnapshot::State::kTaken;
+  }
   if (g_kept.state == TransactionSnapshot::State::kNotTaken) {
     const GroupSet others =
         IsolationIsSerializable() ? GroupSet() : BeginWhereAvailable(ActiveGroups() - groups);
