@@ -166,10 +166,14 @@ inline constexpr char kStatsName[] = "pgquorum stats";
 
 // Never null: without the shared memory it is private memory that nobody else reads.
 inline shared::StatsMemory* AttachStats() {
-  static shared::StatsMemory substitute;
   static void** const variable = find_rendezvous_variable(kStatsName);
   auto* memory = static_cast<shared::StatsMemory*>(*variable);
-  return memory != nullptr && memory->size == sizeof(shared::StatsMemory) ? memory : &substitute;
+  if (memory != nullptr && memory->size == sizeof(shared::StatsMemory)) {
+    return memory;
+  }
+  // It is large, so only a process that needs it may touch it.
+  static shared::StatsMemory substitute;
+  return &substitute;
 }
 
 inline stats::LatencyCounts ReadLatency() {

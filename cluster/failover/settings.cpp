@@ -7,10 +7,11 @@ namespace {
 
 // Sorted by name.
 const SettingTable<Settings>& Definitions() {
-  static const SettingTable<Settings> kTable = {
+  // Never destroyed, or each backend would free the postmaster's copy when it exits.
+  static const auto* const kTable = new SettingTable<Settings>{
 #include "cluster_settings_table.inc"
   };
-  return kTable;
+  return *kTable;
 }
 
 Status Invalid(std::string_view name, std::string_view value, const std::string& allowed) {
