@@ -29,4 +29,5 @@ bench-targets: temp-install
 
 .PHONY: bench-unused
 bench-unused: temp-install
+	@scripts/install-deps callgrind
 	@$(ISOLATED_PYTHON) bench/unused.py $(BUILD)
