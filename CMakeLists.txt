@@ -51,7 +51,7 @@ include(rooms)
 include(generated)
 
 # From the bottom up: a folder includes only those before it (scripts/lint.d/20_includes).
-foreach(folder base raftlog cachefusion multimaster cluster router sharding backup monitoring upgrade transport pgcommon
+foreach(folder base raftlog cachefusion multimaster cluster router sharding backup monitoring cluster/upgrade transport pgcommon
         bgworkers extension cli)
   add_subdirectory(${folder})
 endforeach()

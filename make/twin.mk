@@ -1,7 +1,7 @@
-# The twin: one workload on plain PostgreSQL and on each set-up (twin/README.md).
+# The twin: one workload on plain PostgreSQL and on each set-up (tap/twin/README.md).
 # SETUPS="sites shards", SEEDS="1-20 77", WORKLOADS="generator sqlsmith open", FILES: SQL files, isolation specs or folders of them,
 # EVENTS=no: generated scripts have none, JSON=yes, TWIN_OPTIONS: further options.
-TWIN_PYTHON = set -a; . $(BUILD)/tmp_install/env; PYTHONPATH=tap/lib PYTHONDONTWRITEBYTECODE=1 $(ISOLATED_PYTHON)
+TWIN_PYTHON = set -a; . $(BUILD)/tmp_install/env; PYTHONPATH=tap/lib:tap PYTHONDONTWRITEBYTECODE=1 $(ISOLATED_PYTHON)
 TWIN_CHOICE = $(if $(SETUPS),--setups $(SETUPS)) $(if $(SEEDS),--seeds $(SEEDS)) $(if $(FILES),--files $(FILES)) \
 	$(if $(WORKLOADS),--workloads $(WORKLOADS)) $(if $(JSON),--json) $(TWIN_OPTIONS)
 

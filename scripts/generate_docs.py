@@ -101,6 +101,6 @@ def all_pages(root, settings, states):
         pages["reference/agent.md"] = statetable.page(root)
     if pathlib.Path(root, combinations.LIST).exists():
         pages["reference/combinations.md"] = combinations.page(root)
-    if pathlib.Path(root, "conformance/ids.txt").exists():
+    if pathlib.Path(root, "docs/conformance/ids.txt").exists():
         pages["conformance.md"] = conformancelib.page(root)
     return pages

@@ -84,7 +84,7 @@ def allowed(part):
 @functools.cache
 def is_pure(name):
     """Files without PostgreSQL, clock, thread, disk and network: the pure rooms, and policies beside their worker."""
-    policy = re.search(r"^(bgworkers|cluster|router|sharding|backup|monitoring|upgrade)/.*_policy\.(h|cpp)$", name)
+    policy = re.search(r"^(bgworkers|cluster|router|sharding|backup|monitoring)/.*_policy\.(h|cpp)$", name)
     return (bool(policy) and name not in allowed("policies")) or name.startswith(PURE_ROOMS)
 
 

@@ -1,5 +1,5 @@
-// Golden files that releases wrote (compat/README.md). Each is in the folder of the first release
-// that has its format, and tests name it without that folder.
+// Golden files that releases wrote (tap/compat/README.md). Each is in the folder of the first
+// release that has its format, and tests name it without that folder.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -14,8 +14,8 @@
 
 namespace pgquorum {
 
-inline constexpr std::array kReleaseFolders = {"compat/0.1.0/formats/", "compat/0.2.0/formats/",
-                                               "compat/0.3.0/formats/"};
+inline constexpr std::array kReleaseFolders = {
+    "tap/compat/0.1.0/formats/", "tap/compat/0.2.0/formats/", "tap/compat/0.3.0/formats/"};
 
 // A file that no release has belongs to the last one.
 inline std::string ReleasePath(const std::string& name) {

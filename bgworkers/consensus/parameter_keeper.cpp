@@ -11,7 +11,7 @@
 #include "cluster/policy/parameter_policy.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/standby_limits.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/inheritance.h"
 
 extern "C" {
 #include "utils/timestamp.h"

@@ -11,8 +11,8 @@
 #include "cli/config/configuration.h"
 #include "cluster/failover/setting_names.h"
 #include "cluster/policy/parameter_policy.h"
-#include "upgrade/cluster_description.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/cluster_description.h"
+#include "cluster/upgrade/inheritance.h"
 
 namespace pgquorum::cli {
 namespace {

@@ -6,7 +6,7 @@
 #include "cli/setup/setup_checks.h"
 #include "cli/setup/setup_directories.h"
 #include "cluster/failover/orders.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/inheritance.h"
 
 namespace pgquorum::cli {
 namespace {

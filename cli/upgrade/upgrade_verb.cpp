@@ -13,7 +13,7 @@
 #include "cli/upgrade/shard_groups.h"
 #include "backup/records.h"
 #include "cluster/identity/member.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/inheritance.h"
 #include "transport/pki.h"
 
 namespace pgquorum::cli {

@@ -24,7 +24,7 @@
 #include "cluster/policy/failover_slots.h"
 #include "cluster/policy/parameter_policy.h"
 #include "cluster/policy/stream_events.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/inheritance.h"
 
 namespace pgquorum::failover::release_records {
 namespace {

@@ -106,7 +106,7 @@ BEGIN
 END
 $$;
 
--- `steps`: a letter for each change (bgworkers/replication/ddl/branch_rows.h).
+-- `steps`: a letter for each change (extension/replication/ddl/branch_rows.h).
 CREATE FUNCTION pgquorum_internal.receive_changes(name text, steps text, old_names text[], new_names text[], "values" text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -13,7 +13,7 @@
 #include "bgworkers/consensus/wall_clock.h"
 #include "pgcommon/fusion_register.h"
 #include "pgcommon/shmem.h"
-#include "upgrade/cluster_description.h"
+#include "cluster/upgrade/cluster_description.h"
 
 namespace pgquorum::consensus {
 namespace {

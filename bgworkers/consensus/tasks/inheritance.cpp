@@ -1,6 +1,6 @@
-// Both ends of a major upgrade's hand-over of the configuration (upgrade/inheritance.h).
+// Both ends of a major upgrade's hand-over of the configuration (cluster/upgrade/inheritance.h).
 #include "bgworkers/consensus/order_support.h"
-#include "upgrade/inheritance.h"
+#include "cluster/upgrade/inheritance.h"
 
 #include <utility>
 

@@ -23,7 +23,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_references.h"
 #include "bgworkers/replication/apply/apply_row.h"
 #include "bgworkers/replication/apply/apply_turns.h"
-#include "bgworkers/replication/ddl/waits.h"
+#include "extension/replication/ddl/waits.h"
 #include "bgworkers/replication/apply/large_values.h"
 #include "bgworkers/replication/apply/subtransaction.h"
 #include "bgworkers/replication/metadata/row_facts.h"

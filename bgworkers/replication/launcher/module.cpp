@@ -21,7 +21,7 @@ extern "C" {
 #include "bgworkers/replication/apply/apply_member.h"
 #include "bgworkers/replication/apply/apply_worker.h"
 #include "bgworkers/replication/database_worker.h"
-#include "bgworkers/replication/ddl/sequences.h"
+#include "extension/replication/ddl/sequences.h"
 #include "bgworkers/replication/send/decoder.h"
 #include "bgworkers/replication/remote/finish_branches.h"
 #include "bgworkers/replication/launcher/housekeeper.h"

@@ -18,7 +18,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-#include "bgworkers/replication/capture/guard_kept.h"
+#include "extension/replication/capture/guard_kept.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/exact_text.h"
 

@@ -11,7 +11,7 @@ extern "C" {
 #include "access/xact.h"
 }
 
-#include "bgworkers/replication/capture/guard_kept.h"
+#include "extension/replication/capture/guard_kept.h"
 #include "bgworkers/replication/metadata/kept_rows.h"
 #include "bgworkers/replication/apply/missing_rows.h"
 #include "pgcommon/boundary.h"

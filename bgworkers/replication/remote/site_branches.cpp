@@ -26,8 +26,8 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
-#include "bgworkers/replication/capture/eager_rows.h"
-#include "bgworkers/replication/capture/quorum_write.h"
+#include "extension/replication/capture/eager_rows.h"
+#include "extension/replication/capture/quorum_write.h"
 #include "bgworkers/replication/metadata/catalogue.h"
 #include "bgworkers/replication/metadata/row_facts.h"
 #include "bgworkers/replication/send/output_plugin.h"

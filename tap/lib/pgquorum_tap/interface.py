@@ -1,4 +1,4 @@
-"""What programs can rely on in an installation, as lines of text: compat/RELEASE/*.txt holds those of a release.
+"""What programs can rely on in an installation, as lines of text: tap/compat/RELEASE/*.txt holds those of a release.
 
 Additions change no line: a function has one line for each number of arguments that it can be called with.
 
@@ -21,7 +21,7 @@ from .ports import free_ports
 from .waiting import wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-RELEASES = sorted(path.name for path in (ROOT / "compat").iterdir() if path.is_dir())
+RELEASES = sorted(path.name for path in (ROOT / "tap/compat").iterdir() if path.is_dir())
 
 FUNCTIONS = """
 WITH function AS (SELECT *, pronamespace::regnamespace || '.' || proname AS name FROM pg_proc
@@ -230,10 +230,10 @@ def describe_headers(source=ROOT):
 
 def released(release):
     """The committed lists of a release."""
-    return {path.stem: set(path.read_text().splitlines()) for path in (ROOT / "compat" / release).glob("*.txt")}
+    return {path.stem: set(path.read_text().splitlines()) for path in (ROOT / "tap/compat" / release).glob("*.txt")}
 
 
 def write(release, lists):
     """Only lists that the release has not got yet."""
     for name in lists.keys() - released(release).keys():
-        (ROOT / "compat" / release / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lists[name])))
+        (ROOT / "tap/compat" / release / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lists[name])))

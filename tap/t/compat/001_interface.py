@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""No public name of a release has disappeared (compat/README.md)."""
+"""No public name of a release has disappeared (tap/compat/README.md)."""
 from pgquorum_tap import interface, main
 
 

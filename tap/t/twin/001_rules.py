@@ -6,7 +6,7 @@ import sys
 
 from pgquorum_tap import main
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3]))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 from twin import compare, lists, script  # noqa: E402
 from twin.compare import Difference, State, Table  # noqa: E402
 from twin.script import Step  # noqa: E402
@@ -79,7 +79,7 @@ def nothing_wrong_can_be_accepted(test):
                    *({"sqlstate": state} for state in ("XX000", "XX001", "08006", "57P01", "57014", "23505", "40001", "", "0A")),
                    *({"message": pattern} for pattern in ("", ".*", "cannot have an index|.", "(cannot have an index)?")),
                    {"kind": "order"}, {"reason": " "}, {"setups": []}, {"setups": ["shard"]}, {"page": PAGE},
-                   {"page": f"{PAGE}#none"}, {"page": "twin/README.md#rules"}):
+                   {"page": f"{PAGE}#none"}, {"page": "tap/twin/README.md#rules"}):
         assert raises(lists.BadEntry, lists.Accepted, **REFUSAL | change), change
     said = "0A000 t cannot have an exclusion constraint"
     assert [kind for kind in compare.KINDS if entry.covers(Difference(kind, "", "", said))] == ["error"]

@@ -5,7 +5,7 @@ import sys
 
 from pgquorum_tap import main
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3]))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 from twin import bench, lists, player  # noqa: E402
 from twin.rig import Rig, running  # noqa: E402
 from twin.script import Step, parse, render  # noqa: E402

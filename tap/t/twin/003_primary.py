@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""The twin's fixed seeds on the set-up primary. twin/README.md says how to shrink a failure."""
+"""The twin's fixed seeds on the set-up primary. tap/twin/README.md says how to shrink a failure."""
 import pathlib
 import sys
 
 from pgquorum_tap import main
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3]))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 from twin import fixed  # noqa: E402
 
 

@@ -1,4 +1,0 @@
-"""Runs one workload on a plain PostgreSQL server and on set-ups of pgquorum, and compares them (README.md)."""
-import pathlib
-
-ROOT = pathlib.Path(__file__).resolve().parent.parent
