@@ -28,10 +28,22 @@ class RowWriter {
     out_.U8(static_cast<uint8_t>(CellKind::kText));
     out_.Bytes(value);
   }
-  void TextOrNull(std::string_view value) { value.empty() ? Null() : Text(value); }
+  void TextOrNull(std::string_view value) {
+    if (value.empty()) {
+      Null();
+    } else {
+      Text(value);
+    }
+  }
   void Bool(bool value) { Text(value ? "t" : "f"); }
   void Number(std::integral auto value) { Text(std::to_string(value)); }
-  void NumberOrNull(std::integral auto value) { value == 0 ? Null() : Number(value); }
+  void NumberOrNull(std::integral auto value) {
+    if (value == 0) {
+      Null();
+    } else {
+      Number(value);
+    }
+  }
   // Microseconds since 1970, for a timestamptz column; NULL for 0.
   void Time(int64_t unix_us) { NumberOrNull(unix_us); }
   void EndRow() { out_.U8(static_cast<uint8_t>(CellKind::kEndOfRow)); }

@@ -43,8 +43,11 @@ void Client::MoveTo(Backend& backend, Exchange& exchange, uint64_t lease) {
   if (state.transaction_lost()) {
     exchange.BeginLostTransaction();
   } else if (state.in_transaction()) {
-    state.status() == 'E' ? exchange.BeginFailedTransaction(resumption.sql)
-                          : exchange.SendHidden(resumption.sql);
+    if (state.status() == 'E') {
+      exchange.BeginFailedTransaction(resumption.sql);
+    } else {
+      exchange.SendHidden(resumption.sql);
+    }
     if (resumption.started_at != 0 && backend.serves_sessions()) {
       exchange.SendCommand(ControlBody(Topic::kResume, resumption.started_at));
     }
@@ -71,7 +74,11 @@ bool Client::Note(Topic topic, std::string_view report, Backend& backend) {
   } else if (topic == Topic::kAwaited) {
     placement.NoteAwaited(reported_position());
   } else if (topic == Topic::kSequences) {
-    report.starts_with(kAppendedSequences) ? sequences += report : sequences = report;
+    if (report.starts_with(kAppendedSequences)) {
+      sequences += report;
+    } else {
+      sequences = report;
+    }
   } else if (topic == Topic::kSiteCommit) {
     site_commit = Decode<uint64_t>(report).value_or(0);
   } else if (topic == Topic::kDeallocate) {

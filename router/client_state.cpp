@@ -16,13 +16,19 @@ void ClientState::Greet() {
 }
 
 void ClientState::Wait() {
-  phase_ == Phase::kStarting ? Move(Phase::kStarting, Phase::kAwaitingLogin)
-                             : Move(Phase::kIdle, Phase::kWaiting);
+  if (phase_ == Phase::kStarting) {
+    Move(Phase::kStarting, Phase::kAwaitingLogin);
+  } else {
+    Move(Phase::kIdle, Phase::kWaiting);
+  }
 }
 
 void ClientState::StopWaiting() {
-  phase_ == Phase::kAwaitingLogin ? Move(Phase::kAwaitingLogin, Phase::kStarting)
-                                  : Move(Phase::kWaiting, Phase::kIdle);
+  if (phase_ == Phase::kAwaitingLogin) {
+    Move(Phase::kAwaitingLogin, Phase::kStarting);
+  } else {
+    Move(Phase::kWaiting, Phase::kIdle);
+  }
 }
 
 void ClientState::Lease() {

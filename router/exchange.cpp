@@ -191,8 +191,11 @@ Exchange::Forwarded Exchange::ForwardQuery(const Message& request) {
   Pending pending{.type = 'Q', .undo = ReplaceUnnamed(nullptr)};
   const std::optional<std::string> call =
       kind == QueryClass::kDefinition ? AsExecuteCall(sql) : std::nullopt;
-  call ? Send(Frame('Q', Terminated(*call)), std::move(pending))
-       : Send(request.bytes, std::move(pending));
+  if (call) {
+    Send(Frame('Q', Terminated(*call)), std::move(pending));
+  } else {
+    Send(request.bytes, std::move(pending));
+  }
   return Forwarded::kSent;
 }
 

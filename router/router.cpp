@@ -124,16 +124,22 @@ void Router::OnAuthenticated(Login& login) {
   };
   // The primary knows the id before the client does.
   ControlLink* primary = context_.view.primary();
-  primary != nullptr && primary->serves_sessions()
-      ? primary->Ask(ControlBody(Topic::kSync, pid), begin)
-      : begin(std::nullopt);
+  if (primary != nullptr && primary->serves_sessions()) {
+    primary->Ask(ControlBody(Topic::kSync, pid), begin);
+  } else {
+    begin(std::nullopt);
+  }
 }
 
 void Router::Signal(uint64_t node, const Question<ClientSignal>& question) {
   const CancelReceipt receipt(nullptr, [&view = context_.view, node, ticket = question.ticket](
                                            void*) { view.SendAnswer(node, {ticket}); });
   if (Session* session = FindSession(question.subject.id)) {
-    question.subject.terminate ? session->Kill() : session->Cancel(receipt);
+    if (question.subject.terminate) {
+      session->Kill();
+    } else {
+      session->Cancel(receipt);
+    }
   }
 }
 

@@ -55,9 +55,11 @@ class Subscriptions::Link final : public ServerLink {
     }
     if (!connected() && !unused() && primary->status()->admits_clients &&
         !(sealed() && primary->status()->paused)) {
-      primary->serves_sessions()
-          ? Connect(*primary)
-          : GiveUp(Status::Error("0A000", "the primary runs an earlier release"));
+      if (primary->serves_sessions()) {
+        Connect(*primary);
+      } else {
+        GiveUp(Status::Error("0A000", "the primary runs an earlier release"));
+      }
     }
   }
 

@@ -17,7 +17,11 @@ CommitBarrier::Closure CommitBarrier::Enter(int64_t now_ms) {
 }
 
 void CommitBarrier::Leave(Closure entered) {
-  entered == closure_ ? --waiting_ : ++left_;
+  if (entered == closure_) {
+    --waiting_;
+  } else {
+    ++left_;
+  }
 }
 
 CommitBarrier::Closure CommitBarrier::Close(int64_t now_ms, int hold_ms) {

@@ -18,7 +18,11 @@ struct FieldMetric {
   double units = 1;  // of the field in one of the metric
 
   void Begin(MetricsPage& page) const {
-    std::string_view(name).ends_with("_total") ? page.Counter(name, help) : page.Gauge(name, help);
+    if (std::string_view(name).ends_with("_total")) {
+      page.Counter(name, help);
+    } else {
+      page.Gauge(name, help);
+    }
   }
   double Of(const Stats& stats) const { return static_cast<double>(stats.*field) / units; }
 };

@@ -38,7 +38,11 @@ Transfer::Transfer(const alerts::Job& job)
   Set(CURLOPT_HEADERDATA, this);
   Set(CURLOPT_WRITEFUNCTION, KeepAnswer);
   Set(CURLOPT_WRITEDATA, this);
-  mail ? ConfigureMail(job) : ConfigureHttp();
+  if (mail) {
+    ConfigureMail(job);
+  } else {
+    ConfigureHttp();
+  }
 }
 
 void Transfer::Append(const std::string& line) {

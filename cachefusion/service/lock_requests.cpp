@@ -52,8 +52,11 @@ void LockRequests::GiveUp(const LockKey& key, LockMode mode) {
   if (written) {
     Keep(resource);
   }
-  mode == LockMode::kNl ? locks_.Release(owner, resource, value)
-                        : locks_.Downgrade(owner, resource, mode, value);
+  if (mode == LockMode::kNl) {
+    locks_.Release(owner, resource, value);
+  } else {
+    locks_.Downgrade(owner, resource, mode, value);
+  }
 }
 
 void LockRequests::Add(const Request& request) {

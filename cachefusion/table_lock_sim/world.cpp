@@ -228,8 +228,11 @@ void World::StepProxy(Server& server, std::size_t owner, Proxy& proxy) {
       break;
     case ProxyStep::kOrder:
       proxy.ordered = claim.number;
-      claim.mode == 0 ? server.Release(owner, proxy.wanted.from)
-                      : server.locks[claim.table].Request(claim);
+      if (claim.mode == 0) {
+        server.Release(owner, proxy.wanted.from);
+      } else {
+        server.locks[claim.table].Request(claim);
+      }
       break;
     case ProxyStep::kReply:
       if (std::exchange(proxy.answered, claim.number) == claim.number) {
@@ -388,7 +391,11 @@ std::string World::Run() {
       Note(Point::kCancelled, id);
       Release(id, random_.Chance(1, 2) ? transactions_[id].order.claim.number : 0);
     }
-    random_.Chance(1, 60) ? Drain() : Round(2);
+    if (random_.Chance(1, 60)) {
+      Drain();
+    } else {
+      Round(2);
+    }
   }
   Drain();
   const bool released = std::ranges::all_of(servers_, [](const auto& entry) {

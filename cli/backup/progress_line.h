@@ -21,7 +21,9 @@ class ProgressLine {
   void Show(const std::string& phase, uint32_t percent) {
     const bool is_new = std::exchange(phase_, phase) != phase;
     if (!StderrIsTerminal() || IsQuiet()) {
-      is_new ? Say(phase) : void();
+      if (is_new) {
+        Say(phase);
+      }
     } else if (std::exchange(percent_, percent) != percent || is_new) {
       const std::string bar(percent / 4, '#');
       std::fprintf(stderr, "\r\033[K[%-25s] %3u%% %s", bar.c_str(), percent, phase.c_str());

@@ -126,7 +126,11 @@ void PutClusterStatus(ReturnSetInfo* rows, const shared::Root& root) {
   for (const int32_t count :
        {summary.total_nodes, summary.healthy_nodes, summary.failed_nodes, summary.active_recoveries,
         summary.quorum_members, summary.quorum_required}) {
-    members.empty() ? row.Null() : row.Int(count);
+    if (members.empty()) {
+      row.Null();
+    } else {
+      row.Int(count);
+    }
   }
   row.Text(leader == members.end() ? "" : leader->name.view());
   row.Text(fresh ? view.primary_name.view() : "");

@@ -50,7 +50,11 @@ const char* ArgumentText(FunctionCallInfo fcinfo, int index, Oid type, const cha
 Status AppendArgument(shared::RequestArguments& request, const char* name, const char* value) {
   shared::RowWriter row;
   row.Text(name);
-  value == nullptr ? row.Null() : row.Text(value);
+  if (value == nullptr) {
+    row.Null();
+  } else {
+    row.Text(value);
+  }
   row.EndRow();
   const std::string& bytes = row.bytes();
   if (bytes.size() > sizeof(request.values) - request.values_size) {

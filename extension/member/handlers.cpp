@@ -139,7 +139,13 @@ void GatePrepared(RunUtility next, UtilityCall call) {
         next(call);
         done = true;
       },
-      [&] { done ? commit_gate::EndCommit() : commit_gate::AbortCommit(); });
+      [&] {
+        if (done) {
+          commit_gate::EndCommit();
+        } else {
+          commit_gate::AbortCommit();
+        }
+      });
 }
 
 void GuardStatement(RunUtility next, UtilityCall call) {
@@ -147,7 +153,11 @@ void GuardStatement(RunUtility next, UtilityCall call) {
   if (IsA(node, CreateTableSpaceStmt)) {
     tablespace_guard::Check(*castNode(CreateTableSpaceStmt, node));
   }
-  call.EndsPrepared() ? GatePrepared(next, call) : lockout_guard::Run(next, call);
+  if (call.EndsPrepared()) {
+    GatePrepared(next, call);
+  } else {
+    lockout_guard::Run(next, call);
+  }
 }
 
 void GuardSchema(ObjectAccessType access, Oid /*catalog*/, Oid object, int /*part*/) {

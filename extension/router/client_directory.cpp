@@ -71,7 +71,11 @@ void ClientDirectory::Grow() {
   for (std::size_t i = PlacesIn(larger).size(); i-- > 0;) {
     auto* place = new (&PlacesIn(larger)[i]) ClientPlace;
     ClientRecord record = {};
-    i < old.size() && old[i].Read(record) ? place->Publish(record) : free_places_.push_back(i);
+    if (i < old.size() && old[i].Read(record)) {
+      place->Publish(record);
+    } else {
+      free_places_.push_back(i);
+    }
   }
   shmem::RouterMemory().has_had_clients = true;
   shmem::OwnRouterSlot().directory = dsm_segment_handle(larger);

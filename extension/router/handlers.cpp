@@ -4,7 +4,14 @@
 // views show routed clients, and their signals and notifications reach them.
 #include "extension/router/proxy_login.h"
 
+#include "extension/router/client_identity.h"
+#include "extension/router/client_signals.h"
+#include "extension/router/custom_settings.h"
 #include "extension/router/last_statement.h"
+#include "extension/router/session_channels.h"
+#include "extension/router/session_statements.h"
+#include "extension/router/state_statements.h"
+#include "extension/router/transaction_move.h"
 #include "extension/router/commit_marker.h"
 #include "extension/router/escapes.h"
 #include "extension/router/hot_pages.h"
@@ -39,6 +46,18 @@ void SetMarkerHandlers(Handlers& handlers) {
   handlers.prepare_commit = [](Commit& commit) { router::server::MarkCommit(commit); };
 }
 
+void WrapSessionFunctions() {
+  router::server::WrapIdentityFunctions();
+  router::server::WrapSignalFunctions();
+  router::server::WrapCurrentSetting();
+  router::server::WrapSetConfig();
+  router::server::WrapSequenceFunctions();
+  router::server::WrapStatementList();
+  router::server::WrapChannelList();
+  router::server::WrapNotify();
+  router::server::WrapSnapshotExport();
+}
+
 void OfferInterface() {
   namespace server = router::server;
   g_router = {.is_routed = [] { return server::g_purpose.has_value(); },
@@ -58,13 +77,13 @@ Handlers RouterHandlers(bool member) {
   handlers.identify = [](Login& login) {
     login.routed = login.authenticated && server::AcceptProxyLogin(login.port);
   };
+  if (!member) {  // which refuses a router's login
+    return handlers;
+  }
   handlers.take_utility = [](Node* statement) {
     IfMarking<escapes::CheckUtility>(statement);
     return server::BeforeUtility(statement);
   };
-  if (!member) {  // which refuses a router's login
-    return handlers;
-  }
   handlers.before_replay = server::AwaitRoutedReads;
   handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
   handlers.after_analysis = [](ParseState* state, Query* query) {
@@ -103,7 +122,7 @@ Handlers RouterHandlers(bool member) {
 
 void AttachRouter(bool member) {
   if (member) {
-    router::server::InstallSessionFunctions();
+    WrapSessionFunctions();
     OfferInterface();
   }
   Attach(Part::kRouter, RouterHandlers(member));

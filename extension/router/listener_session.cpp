@@ -96,9 +96,11 @@ class ListenerSession {
     }
     std::optional<std::string_view> request = PollRequest();
     for (; request && !request->empty(); request = PollRequest()) {
-      static_cast<Topic>(request->front()) == Topic::kSeal
-          ? EndSeal()
-          : Change(Decode<ChannelChange>(request->substr(1)).value_or(ChannelChange()));
+      if (static_cast<Topic>(request->front()) == Topic::kSeal) {
+        EndSeal();
+      } else {
+        Change(Decode<ChannelChange>(request->substr(1)).value_or(ChannelChange()));
+      }
     }
     if (!request) {
       // The router may still trust the seal.

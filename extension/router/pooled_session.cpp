@@ -20,9 +20,7 @@ extern "C" {
 #include "extension/hooks/events.h"
 #include "extension/router/builtins.h"
 #include "extension/router/client_identity.h"
-#include "extension/router/client_signals.h"
 #include "extension/router/connection_budget.h"
-#include "extension/router/custom_settings.h"
 #include "extension/router/early_cancel.h"
 #include "extension/router/hot_pages.h"
 #include "extension/router/notifications.h"
@@ -59,7 +57,6 @@ bool g_opaque = false;     // Topic::kOpaque was sent for it
 bool g_prepares = false;   // the transaction ends with PREPARE TRANSACTION
 bool g_repeatable = true;  // the present request began where its transaction could move
 bool g_notifies = false;   // an instance's transaction, which gets no id for that
-bool g_on_member = false;
 
 bool IsPooled() {
   return g_purpose && router::IsPooled(*g_purpose);
@@ -169,7 +166,11 @@ void NoteUserFunction(const FunctionTraits& traits) {
 
 void BeforeTie() {
   const bool unseen = RecordsMoves() && MayRedirect() && g_repeatable && HasMovableBlock();
-  unseen || g_purpose == Purpose::kReadAttempt ? Redirect() : TieTransaction();
+  if (unseen || g_purpose == Purpose::kReadAttempt) {
+    Redirect();
+  } else {
+    TieTransaction();
+  }
 }
 
 void PinOrRedirect(const char* reason, bool for_good) {
@@ -177,24 +178,15 @@ void PinOrRedirect(const char* reason, bool for_good) {
     Redirect();
   }
   AnnouncePin(reason);
-  for_good ? PinForGood(reason) : RecheckPins();
+  if (for_good) {
+    PinForGood(reason);
+  } else {
+    RecheckPins();
+  }
 }
 
 void DoomTransaction() {
   g_doomed = true;
-}
-
-void InstallSessionFunctions() {
-  g_on_member = true;
-  WrapIdentityFunctions();
-  WrapSignalFunctions();
-  WrapCurrentSetting();
-  WrapSetConfig();
-  WrapSequenceFunctions();
-  WrapStatementList();
-  WrapChannelList();
-  WrapNotify();
-  WrapSnapshotExport();
 }
 
 // EXECUTE needs its statement before it runs, to describe the result.
@@ -229,7 +221,11 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
   }
   RefuseIfDoomed();
   if (writes) {
-    g_purpose == Purpose::kInstance ? NoteWrite() : BeforeWrite();  // it may find no row
+    if (g_purpose == Purpose::kInstance) {
+      NoteWrite();  // It may find no row.
+    } else {
+      BeforeWrite();
+    }
   }
   if (RecordsMoves()) {
     RefuseStaleRead();
@@ -243,7 +239,11 @@ void BeforeQuery(const QueryDesc* query, bool writes) {
              sharding::Uses(query->plannedstmt, sharding::Storage::kOrdinary)) {
     Redirect();  // its rows may be older than what the client has seen at a shard group
   } else if (g_purpose == Purpose::kInstance && ReadsWhatDiffersOnStandby(query->plannedstmt)) {
-    MayRedirect() && g_repeatable ? Redirect() : TieTransaction();
+    if (MayRedirect() && g_repeatable) {
+      Redirect();
+    } else {
+      TieTransaction();
+    }
   } else if (g_purpose == Purpose::kReadAttempt) {
     if (ReadsWhatDiffersOnStandby(query->plannedstmt)) {
       Redirect();
@@ -270,7 +270,11 @@ void BeforeFunction(Oid function) {
   if (IsStatefulBuiltin(function)) {
     PinOrRedirect("a function that may keep state", true);
   } else if (TakesSessionLock(function)) {
-    MayRedirect() ? Redirect() : AnnouncePin("an advisory lock");
+    if (MayRedirect()) {
+      Redirect();
+    } else {
+      AnnouncePin("an advisory lock");
+    }
   }
   if (function >= FirstNormalObjectId) {
     NoteActivity(Activity::kAnything);
@@ -289,7 +293,11 @@ void BeforeFunction(Oid function) {
   }
   if (g_purpose == Purpose::kInstance && traits.ties_transaction) {
     const bool moves = traits.administers && MayRedirect() && g_repeatable;
-    moves ? Redirect() : BeforeTie();
+    if (moves) {
+      Redirect();
+    } else {
+      BeforeTie();
+    }
   }
 }
 
@@ -302,7 +310,7 @@ void NoteFunctionLookup(Oid function) {
 }
 
 bool BeforeUtility(Node* statement) {
-  if (!g_on_member || !IsUnderPostmaster) {
+  if (!IsUnderPostmaster) {
     return false;
   }
   if (NeedsDatabaseAlone(statement) && !IsBinaryUpgrade) {

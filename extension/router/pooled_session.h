@@ -27,8 +27,6 @@ void OnLogMessage(const ErrorData* message);
 // When the server looks a function up.
 void NoteFunctionLookup(Oid function);
 void NoteDrawnValue(Oid sequence, int64 value);
-// On a member, when the module is attached.
-void InstallSessionFunctions();
 
 // A standby instance is about to refuse something. Raises if the primary can take the request over.
 void BeforeRefusalOfInstance();

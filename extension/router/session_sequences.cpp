@@ -170,7 +170,11 @@ void FindLastSequence() {
     }
   });
   if (drawn > 1) {
-    IsTransactionState() ? AskForLastSequence() : void(TryInOwnTransaction(AskForLastSequence));
+    if (IsTransactionState()) {
+      AskForLastSequence();
+    } else {
+      (void)TryInOwnTransaction(AskForLastSequence);
+    }
   }
   if (drawn != 0) {
     ForEachEntry(g_sequence_table, Settle);
@@ -179,7 +183,11 @@ void FindLastSequence() {
 
 void Enter(const CarriedValue& value) {
   if (SequenceTable() == nullptr) {
-    IsTransactionState() ? CreateSequenceTable() : void(TryInOwnTransaction(CreateSequenceTable));
+    if (IsTransactionState()) {
+      CreateSequenceTable();
+    } else {
+      (void)TryInOwnTransaction(CreateSequenceTable);
+    }
   }
   if (SequenceTable() == nullptr) {
     elog(ERROR, "could not find the session's sequence values");

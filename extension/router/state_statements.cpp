@@ -69,7 +69,11 @@ bool RunSet(VariableSetStmt* set) {
     ereport(ERROR, (errcode(ERRCODE_IN_FAILED_SQL_TRANSACTION),
                     errmsg("the transaction has failed on another node"), errhidestmt(true)));
   }
-  strcmp(value, kLostTransaction) == 0 ? DoomTransaction() : RestoreSession(value);
+  if (strcmp(value, kLostTransaction) == 0) {
+    DoomTransaction();
+  } else {
+    RestoreSession(value);
+  }
   return true;
 }
 

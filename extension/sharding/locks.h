@@ -39,8 +39,11 @@ inline LOCKTAG RunningTag(uint64 transaction) {
 
 inline void SetLock(const LOCKTAG& tag, LOCKMODE mode, bool held) {
   if (compat::HoldsLock(tag, mode) != held) {
-    held ? static_cast<void>(LockAcquire(&tag, mode, false, false))
-         : static_cast<void>(LockRelease(&tag, mode, false));
+    if (held) {
+      static_cast<void>(LockAcquire(&tag, mode, false, false));
+    } else {
+      static_cast<void>(LockRelease(&tag, mode, false));
+    }
   }
 }
 

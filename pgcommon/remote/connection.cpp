@@ -276,7 +276,11 @@ bool Connection::Run(const char* sql, long timeout_ms) {
 // A cancel that is not known to have arrived could still hit a later request.
 void Connection::Cancel(long grace_ms, long timeout_ms) {
   if (!Await(grace_ms)) {
-    SendCancel(connection_, timeout_ms) ? static_cast<void>(Finish(timeout_ms)) : Disconnect();
+    if (SendCancel(connection_, timeout_ms)) {
+      static_cast<void>(Finish(timeout_ms));
+    } else {
+      Disconnect();
+    }
   }
 }
 

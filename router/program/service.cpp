@@ -81,7 +81,11 @@ RouterService::RouterService(const Options& options, int status_fd,
       orphaned_(orphaned),
       router_(network_, OwnNode(options)) {
   status_acceptor_ = std::make_unique<Acceptor>(loop_, status_fd, [this](int fd) {
-    PeerIsOwnAccount(fd) ? void(status_calls_.emplace_back(*this, fd)) : void(close(fd));
+    if (PeerIsOwnAccount(fd)) {
+      status_calls_.emplace_back(*this, fd);
+    } else {
+      close(fd);
+    }
   });
 }
 

@@ -274,7 +274,11 @@ void Stream::OnEvents(uint32_t events) {
   if (phase_ == Phase::kAwaitTlsAnswer && events != EPOLLOUT) {
     char answer = 0;
     if (Transfer(&answer, 1, false, false) == 1) {
-      answer == 'S' ? void(phase_ = Phase::kHandshake) : Break("the server refuses TLS");
+      if (answer == 'S') {
+        phase_ = Phase::kHandshake;
+      } else {
+        Break("the server refuses TLS");
+      }
     }
   }
   if (may_start_tls_ && phase_ == Phase::kOpen && events != EPOLLOUT) {

@@ -179,7 +179,11 @@ void Servers::Serve(Connection& connection) {
   } else if (!connection.purpose) {
     LogIn(connection);
   } else {
-    connection.purpose == Purpose::kOutcome ? AnswerQuestions(connection) : Control(connection);
+    if (connection.purpose == Purpose::kOutcome) {
+      AnswerQuestions(connection);
+    } else {
+      Control(connection);
+    }
   }
 }
 

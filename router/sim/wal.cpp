@@ -44,7 +44,11 @@ bool Wal::Scan(uint64_t start_lsn, uint64_t end_lsn, MarkerScan& scan) const {
   }
   for (uint64_t lsn = start_lsn; lsn < end_lsn; ++lsn) {
     const Record& record = records_[lsn];
-    record.rows.empty() ? scan.OnNoop(record.xid, record.noop) : scan.OnCommit(record.xid, lsn + 1);
+    if (record.rows.empty()) {
+      scan.OnNoop(record.xid, record.noop);
+    } else {
+      scan.OnCommit(record.xid, lsn + 1);
+    }
   }
   return true;
 }

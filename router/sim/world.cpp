@@ -200,9 +200,11 @@ void World::InjectFault() {
   const bool everything = faults_ == Faults::kEverything;
   // A primary that has just searched its WAL is more likely to fail, before its answer arrives.
   if (random_.Chance(1, servers_.TakeSearched() ? 10 : 300)) {
-    faults_ == Faults::kSwitchovers || random_.Chance(1, 4)
-        ? servers_.BeginSwitchover()
-        : servers_.FailPrimary(static_cast<Servers::Failure>(random_.Below(everything ? 4 : 3)));
+    if (faults_ == Faults::kSwitchovers || random_.Chance(1, 4)) {
+      servers_.BeginSwitchover();
+    } else {
+      servers_.FailPrimary(static_cast<Servers::Failure>(random_.Below(everything ? 4 : 3)));
+    }
   } else if (faults_ != Faults::kSwitchovers && random_.Chance(1, 50)) {
     servers_.CutOneBackend();
   } else if (everything && random_.Chance(1, 200)) {

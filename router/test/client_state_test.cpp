@@ -115,8 +115,11 @@ TEST(ClientState, NoInputFailsACheck) {
         world.servers().SayOnOneBackend(AnyResponse(random));
       }
       if (random.Chance(1, 700)) {
-        random.Chance(1, 2) ? world.servers().BeginSwitchover()
-                            : world.servers().FailPrimary(random.Chance(1, 2));
+        if (random.Chance(1, 2)) {
+          world.servers().BeginSwitchover();
+        } else {
+          world.servers().FailPrimary(random.Chance(1, 2));
+        }
       }
       world.Step();
     }

@@ -187,7 +187,11 @@ class StandbyTransaction final : AdmissionHost {
 
   void SetAdmitted(bool admitted) override {
     locked_ = admitted;
-    admitted ? void(group_->admitted.insert(id_)) : void(group_->admitted.erase(id_));
+    if (admitted) {
+      group_->admitted.insert(id_);
+    } else {
+      group_->admitted.erase(id_);
+    }
   }
   uint64_t Version() override {
     system_.Delay();

@@ -17,7 +17,11 @@ void NodeTaskHost::ProposeAudited(const std::string& action, const failover::Cha
 void NodeTaskHost::RefuseClients(shared::Refusal reason, bool refuse) {
   std::atomic<uint32_t>& refusals = shmem::Attach()->gate.refusals;
   const auto bit = static_cast<uint32_t>(reason);
-  refuse ? refusals.fetch_or(bit) : refusals.fetch_and(~bit);
+  if (refuse) {
+    refusals.fetch_or(bit);
+  } else {
+    refusals.fetch_and(~bit);
+  }
 }
 
 }  // namespace pgquorum::consensus

@@ -53,7 +53,11 @@ class CallbackTask : public Task {
       rows.Text(call.state);
       rows.Time(call.started_us);
       rows.Time(call.finished_us);
-      call.exit_code < 0 ? rows.Null() : rows.Number(call.exit_code);
+      if (call.exit_code < 0) {
+        rows.Null();
+      } else {
+        rows.Number(call.exit_code);
+      }
       rows.TextOrNull(call.detail);
       rows.EndRow();
     }

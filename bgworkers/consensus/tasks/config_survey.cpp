@@ -118,9 +118,18 @@ void DriftRows(const FunctionCall& call, const NodeState& state, shared::RowWrit
     rows.Text(side.kind);
     rows.TextOrNull(side.name);
     rows.Text(side.node);
-    side.variant == 0 ? rows.Null() : rows.Number(side.variant);
-    !readable ? rows.Text("<insufficient privilege>")
-              : (side.value ? rows.Text(*side.value) : rows.Null());
+    if (side.variant == 0) {
+      rows.Null();
+    } else {
+      rows.Number(side.variant);
+    }
+    if (!readable) {
+      rows.Text("<insufficient privilege>");
+    } else if (side.value) {
+      rows.Text(*side.value);
+    } else {
+      rows.Null();
+    }
     rows.EndRow();
   }
 }

@@ -205,7 +205,11 @@ void DrainRows(const FunctionCall& /*call*/, const NodeState& state, shared::Row
     } else {
       rows.Text(sessions == 0 ? "drained" : "draining");
     }
-    sessions ? rows.Number(*sessions) : rows.Null();
+    if (sessions) {
+      rows.Number(*sessions);
+    } else {
+      rows.Null();
+    }
     rows.Text(order->requested_by);
     rows.Time(order->requested_us);
     rows.Time(order->due_us);

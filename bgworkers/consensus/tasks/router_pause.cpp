@@ -100,7 +100,11 @@ const RegisteredTask<RouterPause> kRouterPause;
 }  // namespace
 
 void RestartAfterRouters(std::function<void()> restart) {
-  AnyRouterConnected() ? TaskOf<RouterPause>().OrderRestart(std::move(restart)) : restart();
+  if (AnyRouterConnected()) {
+    TaskOf<RouterPause>().OrderRestart(std::move(restart));
+  } else {
+    restart();
+  }
 }
 
 }  // namespace pgquorum::consensus

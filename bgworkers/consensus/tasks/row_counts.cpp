@@ -42,7 +42,11 @@ class RowCountsTask final : public Task {
         Fetch(state, host, appointment.node);
       }
     } else if (appointment.node == state.self && appointment.settled) {
-      restore_due_ ? Restore(state, host) : Publish(state, host.server().facts().history);
+      if (restore_due_) {
+        Restore(state, host);
+      } else {
+        Publish(state, host.server().facts().history);
+      }
     }
     host.Gossip(caches::kRowCountsTopic, HasCopy() ? Encode(copy_.stamp) : "");
     const bool restoring = !standby && restore_due_;

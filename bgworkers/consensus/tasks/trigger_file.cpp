@@ -26,8 +26,11 @@ class TriggerFileTask : public Task {
       if (touched_us != judged_us_ && state.current) {
         judged_us_ = touched_us;
         const std::string why_not = Consume(path, S_ISREG(file.st_mode));
-        why_not.empty() ? Ask(state, host)
-                        : LogLine("ignoring trigger file \"" + path + "\": " + why_not);
+        if (why_not.empty()) {
+          Ask(state, host);
+        } else {
+          LogLine("ignoring trigger file \"" + path + "\": " + why_not);
+        }
       }
     }
     return state.Now() + (path.empty() ? kLookAtSetting : kLookAtFile);

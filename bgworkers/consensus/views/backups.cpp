@@ -75,7 +75,11 @@ void BackupJobRows(const FunctionCall& /*call*/, const NodeState& state, shared:
     rows.Time(job.started_us);
     rows.Time(job.finished_us);
     rows.TextOrNull(progress.phase);
-    progress.phase.empty() ? rows.Null() : rows.Number(progress.percent);
+    if (progress.phase.empty()) {
+      rows.Null();
+    } else {
+      rows.Number(progress.percent);
+    }
     rows.TextOrNull(job.backup);
     rows.TextOrNull(job.error);
     rows.EndRow();

@@ -55,9 +55,16 @@ void WatchdogRows(const FunctionCall& /*call*/, const NodeState& state, shared::
     rows.Text(member.info.name);
     rows.Text(mode == Mode::kOff ? "off" : enabled);
     rows.NumberOrNull(record ? record->timeout_s * 1000 : 0);
-    record ? rows.Bool(record->problem.empty()) : rows.Null();
-    state.FreshReport(id) != nullptr ? rows.Bool(!state.Gossip(id, kWatchdogArmedTopic).empty())
-                                     : rows.Null();
+    if (record) {
+      rows.Bool(record->problem.empty());
+    } else {
+      rows.Null();
+    }
+    if (state.FreshReport(id) != nullptr) {
+      rows.Bool(!state.Gossip(id, kWatchdogArmedTopic).empty());
+    } else {
+      rows.Null();
+    }
     rows.TextOrNull(record ? record->problem : "");
     rows.EndRow();
   }

@@ -47,10 +47,11 @@ void ParameterRows(const FunctionCall& call, const NodeState& state, shared::Row
       rows.Text(member.info.name);
       rows.Text(name);
       const auto record = records.find(name);
-      record == records.end()
-          ? rows.Null()
-          : rows.Text(
-                shown(name, record->second.value.substr(std::strlen(parameters::kValuePrefix))));
+      if (record == records.end()) {
+        rows.Null();
+      } else {
+        rows.Text(shown(name, record->second.value.substr(std::strlen(parameters::kValuePrefix))));
+      }
       if (parameter != nullptr) {
         rows.TextOrNull(shown(name, parameter->configured));
         rows.Text(shown(name, parameter->setting));

@@ -21,8 +21,13 @@ void StandbyCacheRows(const FunctionCall& /*call*/, const NodeState& state,
     rows.Number(stamp.tables);
     rows.Time(stamp.taken_us);
     rows.Bool(stamp != caches::CountsStamp() && stamp == stamp_of(primary));
-    warmth ? rows.Number(warmth->hot_blocks) : rows.Null();
-    warmth ? rows.Number(warmth->cached_blocks) : rows.Null();
+    if (warmth) {
+      rows.Number(warmth->hot_blocks);
+      rows.Number(warmth->cached_blocks);
+    } else {
+      rows.Null();
+      rows.Null();
+    }
     rows.EndRow();
   }
 }

@@ -69,7 +69,11 @@ FILE* StartDump(const char* command, const char* password) {
   const char* inherited = getenv("PGPASSWORD");
   inherited = inherited == nullptr ? nullptr : pstrdup(inherited);
   auto set_password = [](const char* value) {
-    value == nullptr ? unsetenv("PGPASSWORD") : setenv("PGPASSWORD", value, 1);
+    if (value == nullptr) {
+      unsetenv("PGPASSWORD");
+    } else {
+      setenv("PGPASSWORD", value, 1);
+    }
   };
   FILE* pipe = nullptr;
   set_password(password == nullptr ? inherited : password);

@@ -131,7 +131,11 @@ void PutWaits(ReturnSetInfo* rows) {
     Row row;
     row.Int(ProcGlobal->allProcs[process].pid);
     row.Text(!for_row ? "advisory" : fusion::TxWord(slot.holder.load()).group() ? "table" : "row");
-    for_row ? row.Int(holder.value()) : row.Null();
+    if (for_row) {
+      row.Int(holder.value());
+    } else {
+      row.Null();
+    }
     row.PutInto(rows);
   }
 }

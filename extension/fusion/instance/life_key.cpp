@@ -55,7 +55,11 @@ SslPointer LifeKey::NewConnection(int fd, bool accepts) const {
   if (!ssl || SSL_set_fd(ssl.get(), fd) != 1) {
     return {nullptr, SSL_free};
   }
-  accepts ? SSL_set_accept_state(ssl.get()) : SSL_set_connect_state(ssl.get());
+  if (accepts) {
+    SSL_set_accept_state(ssl.get());
+  } else {
+    SSL_set_connect_state(ssl.get());
+  }
   return ssl;
 }
 

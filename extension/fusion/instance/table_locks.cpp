@@ -160,7 +160,11 @@ class TableWait {
                                  ? LockOwner()
                                  : ProcessOwner(instance, static_cast<std::size_t>(reply.process));
     if (std::exchange(holder_, holder) != holder) {
-      holder ? Client().BeginRowWait(TxWord(holder.value())) : Client().EndRowWait();
+      if (holder) {
+        Client().BeginRowWait(TxWord(holder.value()));
+      } else {
+        Client().EndRowWait();
+      }
     }
     return reply;
   }

@@ -77,7 +77,11 @@ void RequireNotifyingPrimary() {
     return;
   }
   if (pg::ErrorText error = {}; !pg::Attempt([] { return IdentifyPrimary().status(); }, error)) {
-    strcmp(error.sqlstate, "0A000") == 0 ? RaiseNeedsPrimary("execute NOTIFY") : pg::Raise(error);
+    if (strcmp(error.sqlstate, "0A000") == 0) {
+      RaiseNeedsPrimary("execute NOTIFY");
+    } else {
+      pg::Raise(error);
+    }
   }
   tested_in = reign;
 }

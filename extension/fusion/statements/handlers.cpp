@@ -156,18 +156,30 @@ void SetTransactionHandlers(Handlers& handlers) {
   handlers.check_commit = [](const Commit& commit) {
     server::RefusePartialCommit();
     RefuseSwappedFiles();
-    commit.prepares ? server::RefuseToPrepareNotifications() : server::PrepareNotifications();
+    if (commit.prepares) {
+      server::RefuseToPrepareNotifications();
+    } else {
+      server::PrepareNotifications();
+    }
     server::RequireTableLocks();
   };
   handlers.prepare_commit = PrepareFusionCommit;
   handlers.decide_commit = [](const Commit& commit) {
-    commit.prepares ? server::BeforePrepare() : server::BeforeCommit();
+    if (commit.prepares) {
+      server::BeforePrepare();
+    } else {
+      server::BeforeCommit();
+    }
     server::AwaitOutcomeOfNotifier();
   };
   // A parallel worker never commits by itself, but it has announced what it reads.
   handlers.end_transaction = [](XactEvent event) {
     const bool aborts = event == XACT_EVENT_ABORT || event == XACT_EVENT_PARALLEL_ABORT;
-    aborts ? server::AfterAbort() : server::AfterCommit();
+    if (aborts) {
+      server::AfterAbort();
+    } else {
+      server::AfterCommit();
+    }
     server::ReleaseTableLocks(InvalidSubTransactionId);
     if (aborts) {
       server::ForgetNotifications(InvalidSubTransactionId);

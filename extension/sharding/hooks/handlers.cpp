@@ -169,7 +169,11 @@ void RunDistributed(RunUtility next, UtilityCall call) {
     return;
   }
   const bool distributed = !IsA(node, TransactionStmt) && BeforeDistributedDdl(call);
-  IsA(node, ExplainStmt) ? RunExplain(next, call) : next(call);
+  if (IsA(node, ExplainStmt)) {
+    RunExplain(next, call);
+  } else {
+    next(call);
+  }
   if (distributed) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {

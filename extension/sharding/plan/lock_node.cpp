@@ -86,7 +86,13 @@ class LockNode {
     batch_.Begin(rules_);
     while (TupleTableSlot* row =
                IsWithinLimit(rows_.size()) ? rows_.Read(outerPlanState(&state_)) : nullptr) {
-      InContext(rows_.memory(), [&] { rules_.changes ? AddChange(row) : AddMarks(row); });
+      InContext(rows_.memory(), [&] {
+        if (rules_.changes) {
+          AddChange(row);
+        } else {
+          AddMarks(row);
+        }
+      });
     }
   }
 
@@ -260,7 +266,11 @@ const CustomScanMethods* LockNodeMethods() {
 void EnableLockBatches(PlanState* parent) {
   const bool limits = IsA(parent, LimitState);
   if (LockNode* node = LockMethods::Below(limits ? outerPlanState(parent) : parent)) {
-    limits ? node->Obey(castNode(LimitState, parent)) : node->Enable(parent);
+    if (limits) {
+      node->Obey(castNode(LimitState, parent));
+    } else {
+      node->Enable(parent);
+    }
   }
 }
 

@@ -101,7 +101,13 @@ class DistributedScan {
     return ExecQual(recheck_, context());
   }
 
-  void Close() { standbys_ != nullptr ? standbys_->Close() : cursor_.Close(); }
+  void Close() {
+    if (standbys_ != nullptr) {
+      standbys_->Close();
+    } else {
+      cursor_.Close();
+    }
+  }
 
   void Rescan() {
     for (PlanState* input : Each<PlanState>(std::exchange(open_, false) ? inputs_ : NIL)) {
@@ -129,10 +135,12 @@ class DistributedScan {
     if (output->analyze) {
       const ScanCounters& counters =
           standbys_ != nullptr ? standbys_->counters() : cursor_.counters();
-      standbys_ != nullptr
-          ? ExplainPropertyInteger("Standbys", nullptr, standbys_->standbys(), output)
-          : ExplainPropertyInteger("Chunks", nullptr,
-                                   static_cast<int64>(cursor_.placement().chunks.count()), output);
+      if (standbys_ != nullptr) {
+        ExplainPropertyInteger("Standbys", nullptr, standbys_->standbys(), output);
+      } else {
+        ExplainPropertyInteger("Chunks", nullptr,
+                               static_cast<int64>(cursor_.placement().chunks.count()), output);
+      }
       ExplainPropertyInteger("Rows Scanned", nullptr, counters.scanned, output);
       ExplainPropertyInteger("Network Trips", nullptr, counters.trips, output);
     }

@@ -193,8 +193,11 @@ class UpsertNode {
     Target* leaf = TargetOf(ExecFindPartition(
         insert_, root->info, insert_->mt_partition_tuple_routing, root->slot, executor()));
     const TupleConversionMap* map = compat::RootToChildMap(leaf->info, executor());
-    map == nullptr ? ExecCopySlot(leaf->slot, root->slot)
-                   : execute_attr_map_slot(map->attrMap, root->slot, leaf->slot);
+    if (map == nullptr) {
+      ExecCopySlot(leaf->slot, root->slot);
+    } else {
+      execute_attr_map_slot(map->attrMap, root->slot, leaf->slot);
+    }
     return leaf;
   }
 

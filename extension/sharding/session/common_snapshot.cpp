@@ -106,8 +106,11 @@ class SessionSnapshot final : public SnapshotHost {
     const Stopwatch waited = Stopwatch::Started();
     for (const int group : groups) {
       Link& link = At(group).link();
-      link.Await(Max(waited.LeftOf(timeout_ms), 2)) && link.succeeded() ? At(group).Receive()
-                                                                        : late_.Add(group);
+      if (link.Await(Max(waited.LeftOf(timeout_ms), 2)) && link.succeeded()) {
+        At(group).Receive();
+      } else {
+        late_.Add(group);
+      }
     }
     return groups - late_;
   }

@@ -73,8 +73,11 @@ Placement Placement::OfChunks(const ChunkSet& chunks) {
   const Size count = chunks.count();
   for (Size chunk = 0, left = count; left > 0; ++chunk) {
     if (chunks[chunk]) {
-      count == 1 ? PinChunks(LockKind::kChunk, static_cast<int>(chunk))
-                 : PinChunks(LockKind::kAllChunks);
+      if (count == 1) {
+        PinChunks(LockKind::kChunk, static_cast<int>(chunk));
+      } else {
+        PinChunks(LockKind::kAllChunks);
+      }
       NoteReadChunk(static_cast<int>(chunk));
       placement.groups.Add(GroupOfChunk(static_cast<int>(chunk)));
       --left;

@@ -53,7 +53,11 @@ class SessionCommit final : public CommitHost {
   }
   void SetCommitLock(bool held) override {
     SetLock(TagOf(LockKind::kCommit), RowExclusiveLock, held);
-    held ? EnterCommitLane(groups_) : LeaveCommitLane();
+    if (held) {
+      EnterCommitLane(groups_);
+    } else {
+      LeaveCommitLane();
+    }
   }
 
   bool Prepare(GroupSet groups) override {

@@ -46,9 +46,11 @@ Held* FindHeld(int number) {
 void ReleaseHeld(int number) {
   if (Held* held = FindHeld(number)) {
     g_held = list_delete_ptr(g_held, held);
-    held->cursor != nullptr
-        ? held->cursor->Close()
-        : UnregisterSnapshotFromOwner(held->snapshot, TopTransactionResourceOwner);
+    if (held->cursor != nullptr) {
+      held->cursor->Close();
+    } else {
+      UnregisterSnapshotFromOwner(held->snapshot, TopTransactionResourceOwner);
+    }
     pfree(held);
   }
 }
@@ -88,7 +90,11 @@ class Request {
     while (in_->cursor < in_->len) {
       CHECK_FOR_INTERRUPTS();
       const auto op = Get<Op>(in_);
-      IsChunkOperation(op) ? RunOnChunk(op) : RunOther(op);
+      if (IsChunkOperation(op)) {
+        RunOnChunk(op);
+      } else {
+        RunOther(op);
+      }
     }
     CloseChunks();
     if (imported_.snapshot != nullptr) {

@@ -117,7 +117,11 @@ void LockBatch::Ask() {
     const WantedLock* before = Before(list_nth_int(chosen, i));
     StringInfo out =
         lock.table->Begin(lock.is_copy() ? Op::kTryLockCopy : Op::kTryLock, group, lock.chunk);
-    lock.is_copy() ? PutBytes(out, lock.version.row) : PutTid(out, lock.version.tid);
+    if (lock.is_copy()) {
+      PutBytes(out, lock.version.row);
+    } else {
+      PutTid(out, lock.version.tid);
+    }
     Put(out, lock.mode,
         rules_.skips ? before != nullptr && before->state == LockState::kAsked : i > 0);
   }
@@ -178,7 +182,11 @@ bool LockBatch::Reach(int row) {
     } else if (lock.first != nullptr && lock.first->version.lock == kChangedByStatement) {
       *lock.tid = *lock.first->tid;
     } else if (IsDue(next_)) {
-      lock.heap != nullptr ? LockHere() : Ask();
+      if (lock.heap != nullptr) {
+        LockHere();
+      } else {
+        Ask();
+      }
     }
     skipped = skipped || lock.state == LockState::kSkipped;
   }

@@ -238,7 +238,11 @@ class TableWriter : TableRequests {
   }
 
   void PutRowOrNull(StringInfo out, TupleTableSlot* row) {
-    row == nullptr ? PutBytes(out, {}) : codec_.WriteSized(out, row);
+    if (row == nullptr) {
+      PutBytes(out, {});
+    } else {
+      codec_.WriteSized(out, row);
+    }
   }
 
   void PutUpsert(StringInfo out, TupleTableSlot* row, const List* arbiters) {
@@ -322,7 +326,11 @@ void WithWriter(Relation relation, CommandId command, F body) {
 void InsertRows(Relation relation, TupleTableSlot** rows, int count, CommandId command,
                 int /*options*/, BulkInsertStateData* /*bulk*/) {
   WithWriter(relation, command, [&](TableWriter& writer) {
-    OidIsValid(relation->rd_rel->relrewrite) ? ReportRewrite() : KeepIndexesEmpty(relation);
+    if (OidIsValid(relation->rd_rel->relrewrite)) {
+      ReportRewrite();
+    } else {
+      KeepIndexesEmpty(relation);
+    }
     NoteCopiedRows(relation);
     writer.Insert({rows, rows + count});
   });
@@ -334,7 +342,11 @@ void InsertUnlessConflict(Relation relation, TupleTableSlot* row, CommandId comm
   PreparePartition(relation);
   UpsertedRow done = {.row = row};
   WithWriter(relation, command, [&](TableWriter& writer) {
-    arbiters == NIL ? writer.Insert({&row, 1}) : writer.Upsert(done, arbiters);
+    if (arbiters == NIL) {
+      writer.Insert({&row, 1});
+    } else {
+      writer.Upsert(done, arbiters);
+    }
   });
   row->tts_tableOid = relation->rd_id;
   if (done.outcome == UpsertedRow::Outcome::kInserted) {
