@@ -14,7 +14,8 @@ SCRIPTS = pathlib.Path(__file__).resolve().parent
 CONFIG = SCRIPTS.parent / ".clang-tidy"
 PROGRAM = "clang-tidy-14"
 BATCH_SIZE = 40
-OWN_MODULES = ("bgworkers/", "extension/sharding/", "extension/backup/", "router/program/")
+OWN_MODULES = ("bgworkers/", "extension/backup/", "extension/crdt/", "extension/fusion/", "extension/replication/",
+               "extension/router/", "extension/sharding/", "router/program/")
 FUZZER = "LLVMFuzzerTestOneInput"
 WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
 
@@ -29,6 +30,9 @@ def compiler_flags() -> list[str]:
     pg_config = "/usr/lib/postgresql/15/bin/pg_config"  # whichever server is tested, so that the findings are the same
     if lintlib.files(under="registry/"):
         output_of(SCRIPTS / "generate", "code", WORK)
+        # One module's functions are enough to check the forwarders.
+        types = (f"pgquorum_crdt_types={name}" for name in lintlib.files(".cpp", under="extension/crdt/"))
+        output_of(SCRIPTS / "forwarders", WORK / "forwarders.inc", *types)
     plugin = "--plugin=protoc-gen-grpc=/usr/bin/grpc_cpp_plugin"
     for proto in map(pathlib.Path, lintlib.files(".proto")):
         output_of("protoc", f"-I{proto.parent}", f"--cpp_out={WORK}", f"--grpc_out={WORK}", plugin, proto)
