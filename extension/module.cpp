@@ -50,14 +50,14 @@ void _PG_init(void) {
                     errhint("Add pgquorum to shared_preload_libraries and restart the server.")));
   }
   guc::Define();
-  hooks::InstallStartGuard();
+  member::InstallStartGuard();
   compat::DefaultOriginsToSlots();
   // Single-user mode (pg_rewind uses it), binary upgrade and `postgres -C` get the settings and
   // little else.
   if (!IsPostmasterEnvironment || IsBinaryUpgrade) {
-    hooks::Attach(hooks::Part::kMember, hooks::RecoveryHandlers());
+    hooks::Attach(hooks::Part::kMember, member::RecoveryHandlers());
     if (IsBinaryUpgrade) {
-      hooks::Attach(hooks::Part::kSettings, hooks::SettingsUpgradeHandlers());
+      hooks::Attach(hooks::Part::kSettings, settings::SettingsUpgradeHandlers());
       hooks::Attach(hooks::Part::kGuards, guards::UpgradeHandlers());
     }
     return;
@@ -72,21 +72,21 @@ void _PG_init(void) {
   sigprocmask(SIG_BLOCK, &BlockSig, &signals_before);
   bool member = boot::PrepareStart();
   sigprocmask(SIG_SETMASK, &signals_before, nullptr);
-  hooks::PrepareParameters();
+  settings::PrepareParameters();
   compat::DefaultOriginsToSlots();
-  hooks::setting_names::DefineMirrors(member);
+  settings::setting_names::DefineMirrors(member);
   hooks::Attach(hooks::Part::kGuards, guards::GuardHandlers(member));
-  hooks::Attach(hooks::Part::kApi, hooks::ApiHandlers());
-  hooks::Attach(hooks::Part::kMember, hooks::MemberHandlers(member));
-  hooks::Attach(hooks::Part::kSettings, hooks::SettingsHandlers());
-  hooks::Attach(hooks::Part::kBackup, hooks::BackupHandlers());
+  hooks::Attach(hooks::Part::kApi, api::ApiHandlers());
+  hooks::Attach(hooks::Part::kMember, member::MemberHandlers(member));
+  hooks::Attach(hooks::Part::kSettings, settings::SettingsHandlers());
+  hooks::Attach(hooks::Part::kBackup, backup::server::BackupHandlers());
   modules::Prepare(member);
   modules::AttachHandlers(member);
   resources::RegisterWorkers(member);
-  member_tls::Install();
+  member::member_tls::Install();
   if (member) {
     hooks::InstallNameGuard();
-    hooks::InstallSubscriberGate();
-    hooks::stream_compression::InstallReceiver();
+    member::InstallSubscriberGate();
+    member::stream_compression::InstallReceiver();
   }
 }

@@ -13,7 +13,7 @@ extern "C" {
 #include "pgcommon/ask.h"
 #include "pgcommon/tree_walk.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::pg {
 
 Oid FindInternalFunction(const char* name, int arguments) {
   const Oid schema = get_namespace_oid("pgquorum_internal", true);
@@ -24,7 +24,7 @@ Oid FindInternalFunction(const char* name, int arguments) {
     found = row->pronamespace == schema && row->pronargs == arguments ? row->oid : found;
   }
   ReleaseSysCacheList(candidates);
-  return OidIsValid(found) && pg::IsInstalled() ? found : InvalidOid;
+  return OidIsValid(found) && IsInstalled() ? found : InvalidOid;
 }
 
 namespace {
@@ -49,10 +49,10 @@ void CallInternalFunction(Node* node, std::span<const Replacement> replacements)
 }
 
 void CallInternalFunctions(Query* query, std::span<const Replacement> replacements) {
-  pg::AnyNode(reinterpret_cast<Node*>(query), [replacements](Node* node) {
+  AnyNode(reinterpret_cast<Node*>(query), [replacements](Node* node) {
     CallInternalFunction(node, replacements);
     return false;
   });
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::pg

@@ -9,7 +9,7 @@ extern "C" {
 
 #include <span>
 
-namespace pgquorum::hooks {
+namespace pgquorum::pg {
 
 // The function of schema pgquorum_internal, whoever asks; InvalidOid if there is none.
 Oid FindInternalFunction(const char* name, int arguments);
@@ -25,4 +25,4 @@ void CallInternalFunctions(Query* query, std::span<const Replacement> replacemen
 // The same for one node, without its children.
 void CallInternalFunction(Node* node, std::span<const Replacement> replacements);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::pg

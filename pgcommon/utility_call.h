@@ -7,7 +7,7 @@ extern "C" {
 #include "tcop/utility.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::pg {
 
 struct UtilityCall {
   ProcessUtility_hook_type next;  // the hook that was installed before ours, or PostgreSQL's own
@@ -35,4 +35,4 @@ struct UtilityCall {
   }
 };
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::pg

@@ -17,7 +17,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/extension_presence.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::api {
 
 namespace {
 
@@ -110,8 +110,8 @@ void AmendError(ErrorData* error) {
 
 }  // namespace
 
-Handlers ApiHandlers() {
-  Handlers handlers = {};
+hooks::Handlers ApiHandlers() {
+  hooks::Handlers handlers = {};
   handlers.report = AmendError;
   // What runs inside a function has a frame of context.
   handlers.before_plan = [](Query*& /*query*/, const char* /*text*/) {
@@ -120,16 +120,16 @@ Handlers ApiHandlers() {
     }
   };
   // The list has the functions of a plan that are not built in.
-  handlers.before_query = [](const QueryStart& start) {
+  handlers.before_query = [](const hooks::QueryStart& start) {
     if (error_context_stack != nullptr || start.query->plannedstmt->invalItems != NIL) {
       NoteExtension();
     }
   };
-  handlers.before_utility = [](UtilityCall& /*call*/) {
+  handlers.before_utility = [](pg::UtilityCall& /*call*/) {
     NoteExtension();
     return false;
   };
   return handlers;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::api

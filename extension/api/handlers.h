@@ -3,8 +3,8 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::api {
 
-Handlers ApiHandlers();
+hooks::Handlers ApiHandlers();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::api

@@ -14,7 +14,7 @@ extern "C" {
 #include "backup/fusion_session.h"
 #include "pgcommon/ask.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::backup::server {
 namespace {
 
 // It has the arguments and the result of the original, and grants of its own.
@@ -52,4 +52,4 @@ void RedirectBackupCalls(const Query& query) {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::backup::server

@@ -7,9 +7,9 @@
 
 struct Query;
 
-namespace pgquorum::hooks {
+namespace pgquorum::backup::server {
 
 // For a statement that the client has sent.
 void RedirectBackupCalls(const Query& query);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::backup::server

@@ -7,10 +7,10 @@ extern "C" {
 
 #include "extension/backup/backup_calls.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::backup::server {
 
-Handlers BackupHandlers() {
-  Handlers handlers = {};
+hooks::Handlers BackupHandlers() {
+  hooks::Handlers handlers = {};
   handlers.after_analysis = [](ParseState* state, Query* query) {
     if (state->p_sourcetext == debug_query_string) {
       RedirectBackupCalls(*query);
@@ -19,4 +19,4 @@ Handlers BackupHandlers() {
   return handlers;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::backup::server

@@ -3,8 +3,8 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::backup::server {
 
-Handlers BackupHandlers();
+hooks::Handlers BackupHandlers();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::backup::server

@@ -432,7 +432,7 @@ bool PrepareStart() {
     PrepareMember();
   }
   hooks::InstallListGuard();
-  hooks::InstallSettingOverrides();
+  settings::InstallSettingOverrides();
   Status status = g_membership->kind == Membership::Kind::kMember
                       ? WriteWhenThereIsRoom(ApplyBootConfiguration)
                       : ApplyBootConfiguration();

@@ -40,11 +40,11 @@ void GuardQuery(Query*& query, const char* text) {
   }
 }
 
-bool SkipDumpedTrigger(hooks::UtilityCall& call) {
+bool SkipDumpedTrigger(pg::UtilityCall& call) {
   return IsDumpOfForeignTrigger(call.statement->utilityStmt, call.context);
 }
 
-bool GuardUtilityOfMember(hooks::UtilityCall& call) {
+bool GuardUtilityOfMember(pg::UtilityCall& call) {
   if (IsA(call.statement->utilityStmt, ListenStmt)) {
     TranslateSenders();
   }

@@ -24,7 +24,7 @@ namespace {
 
 bool HasOurFunction(const FormData_pg_trigger& trigger) {
   if (strcmp(NameStr(trigger.tgname), replication::kGuardTrigger) == 0) {
-    return trigger.tgfoid == hooks::FindInternalFunction("replication_guard", 0);
+    return trigger.tgfoid == pg::FindInternalFunction("replication_guard", 0);
   }
   const Oid schema = get_func_namespace(trigger.tgfoid);
   return schema == get_namespace_oid("pgquorum_internal", false) ||

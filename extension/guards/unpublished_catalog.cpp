@@ -74,7 +74,7 @@ void HideTables(Query* query) {
     if (!IsA(call, FuncExpr) || castNode(FuncExpr, call)->funcid != F_PG_GET_PUBLICATION_TABLES) {
       return false;
     }
-    if (const Oid filtered = hooks::FindInternalFunction("publication_tables", 1)) {
+    if (const Oid filtered = pg::FindInternalFunction("publication_tables", 1)) {
       if (call != node) {
         ListResultColumns(castNode(RangeTblFunction, node));
       }

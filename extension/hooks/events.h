@@ -69,7 +69,7 @@ struct Commit {
 using StartQuery = void (*)(QueryDesc*, int flags);
 using RunQuery = void (*)(QueryRun);
 using FinishQuery = void (*)(QueryDesc*);
-using RunUtility = void (*)(UtilityCall);
+using RunUtility = void (*)(pg::UtilityCall);
 
 // It has only function pointers. A part leaves null what it does not handle.
 struct Handlers {
@@ -111,13 +111,13 @@ struct Handlers {
   bool (*take_utility)(Node*);
   // A handler may name PlannedStmts that run in its place. Each then gets the next four events.
   void (*expand_utility)(PlannedStmt*, List*& parts);
-  void (*rewrite_utility)(UtilityCall&);
+  void (*rewrite_utility)(pg::UtilityCall&);
   // Transaction control does not get this event. True means the same as for take_utility.
-  bool (*before_utility)(UtilityCall&);
-  void (*run_utility)(RunUtility next, UtilityCall);
+  bool (*before_utility)(pg::UtilityCall&);
+  void (*run_utility)(RunUtility next, pg::UtilityCall);
   void (*after_utility)(Node*);
   // All parts have run. The handler gets the statement as it came.
-  void (*end_utility)(const UtilityCall&);
+  void (*end_utility)(const pg::UtilityCall&);
 
   // PostgreSQL's object_access_hook.
   void (*access_object)(ObjectAccessType, Oid catalog, Oid object, int part);

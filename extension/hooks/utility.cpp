@@ -36,11 +36,11 @@ void RefuseEndlessExecute(Node* node) {
   }
 }
 
-void RunInServer(UtilityCall call) {
+void RunInServer(pg::UtilityCall call) {
   call.Run();
 }
 
-void DispatchStatement(UtilityCall call) {
+void DispatchStatement(pg::UtilityCall call) {
   Notify<&Handlers::rewrite_utility>(call);
   Node* node = call.statement->utilityStmt;
   if (!IsA(node, TransactionStmt)) {
@@ -61,9 +61,9 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     return;
   }
   auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
-  UtilityCall call = {next,   statement,   query, read_only_tree, context,
-                      params, environment, dest,  completion};
-  const UtilityCall original = call;
+  pg::UtilityCall call = {next,   statement,   query, read_only_tree, context,
+                          params, environment, dest,  completion};
+  const pg::UtilityCall original = call;
   List* parts = NIL;
   Notify<&Handlers::expand_utility>(statement, parts);
   if (parts == NIL) {

@@ -12,7 +12,7 @@ extern "C" {
 
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 GucBoolCheckHook g_check_read_only = nullptr;
@@ -20,7 +20,7 @@ std::optional<bool> g_asked_read_only;  // by BEGIN or SET
 
 bool CheckReadOnly(bool* read_only, void** extra, GucSource source) {
   if (source == PGC_S_SESSION && !InitializingParallelWorker &&
-      Any<&Handlers::writes_on_standby>()) {
+      hooks::Any<&hooks::Handlers::writes_on_standby>()) {
     if (!*read_only && !UserMayWrite() && (IsSubTransaction() || FirstSnapshotSet)) {
       GUC_check_errcode(ERRCODE_ACTIVE_SQL_TRANSACTION);
       GUC_check_errmsg("transaction read-write mode must be set before any query");
@@ -49,4 +49,4 @@ void ResetAccessMode() {
   g_asked_read_only.reset();
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

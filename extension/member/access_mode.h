@@ -2,11 +2,11 @@
 // stays on; what the user asked for is kept beside it, however the setting is changed.
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 void InstallAccessMode();
 // The transaction is not read-only by the user's choice.
 bool UserMayWrite();
 void ResetAccessMode();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

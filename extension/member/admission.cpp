@@ -244,7 +244,8 @@ const shared::MemberView* CheckNodeCertificate(const shared::Root* root, const P
     ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("this node is closed"),
                     errdetail_internal("%s", root->boot.closed_reason.data)));
   }
-  if (!node_certificate::IsFromClusterAuthority(connection, root->boot.state_directory.data)) {
+  if (!member::node_certificate::IsFromClusterAuthority(connection,
+                                                        root->boot.state_directory.data)) {
     ereport(FATAL,
             (errcode(kNotTheirs),
              errmsg("the certificate of \"%s\" was not issued by the cluster's authority", name)));
@@ -261,8 +262,9 @@ const shared::MemberView* CheckNodeCertificate(const shared::Root* root, const P
                     errhint("A removed node comes back with pgquorum cluster join.")));
   }
   const char* state = root->boot.state_directory.data;
-  if (!AwaitApplied(
-          [&] { return node_certificate::HasMemberKey(connection, member->name.data, state); })) {
+  if (!AwaitApplied([&] {
+        return member::node_certificate::HasMemberKey(connection, member->name.data, state);
+      })) {
     ereport(FATAL, (errcode(kNotTheirs),
                     errmsg("the key of the certificate is not recorded for node \"%s\"", name),
                     errhint("If the node has a new key, record it with system.set_member_key().")));
@@ -287,7 +289,7 @@ Refusal Judge(const shared::Root* root, const CountedName& name, const Port& con
                ? refusal  // somebody else's standby
                : refusal.Because(kNotTheirs, "Only %s may use the name of a member.", kReplicator);
   }
-  if (partner_guard::IsPartnerSession()) {
+  if (member::partner_guard::IsPartnerSession()) {
     return refusal.Because(kNotTheirs, "%s", "The connection belongs to the other cluster.");
   }
   if (connection.peer_cn != nullptr && !IsOf(name, connection.peer_cn)) {
@@ -325,10 +327,10 @@ void CheckService(const char* user) {
 
 void CheckRouterCertificate(const Port& connection) {
   const shared::MemberView* member =
-      member_tls::InUse() ? CheckNodeCertificate(shmem::Attach(), connection) : nullptr;
+      member::member_tls::InUse() ? CheckNodeCertificate(shmem::Attach(), connection) : nullptr;
   if (member == nullptr || member->role == shared::MemberRole::kObserver ||
-      !node_certificate::HasRecordedKey(member->name.data,
-                                        shmem::Attach()->boot.state_directory.data)) {
+      !member::node_certificate::HasRecordedKey(member->name.data,
+                                                shmem::Attach()->boot.state_directory.data)) {
     ereport(FATAL, (errcode(kNotTheirs),
                     errmsg("a router needs the recorded key of a voting member that holds data")));
   }
@@ -357,14 +359,14 @@ void CheckLogin(const char* user) {
     return;
   }
   // The cluster's authority must not vouch for the user's roles.
-  if (member_tls::InUse() && strcmp(user, kReplicator) != 0) {
+  if (member::member_tls::InUse() && strcmp(user, kReplicator) != 0) {
     ereport(FATAL, (errcode(kNotTheirs),
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
   }
   CheckAdmitted(user, MayMonitor(get_role_oid(user, true)));
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
-    if (!partner_guard::Admit(*MyProcPort)) {
+    if (!member::partner_guard::Admit(*MyProcPort)) {
       CheckNodeCertificate(root, *MyProcPort);
     }
     timeline_guard::GuardConnection();

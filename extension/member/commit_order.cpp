@@ -10,7 +10,7 @@ extern "C" {
 
 #include <utility>
 
-namespace pgquorum::commit_order {
+namespace pgquorum::member::commit_order {
 namespace {
 
 bool g_commit_begun = false;
@@ -44,4 +44,4 @@ void EndCommit() {
   }
 }
 
-}  // namespace pgquorum::commit_order
+}  // namespace pgquorum::member::commit_order

@@ -3,10 +3,10 @@
 // that were under way when the first router came.
 #pragma once
 
-namespace pgquorum::commit_order {
+namespace pgquorum::member::commit_order {
 
 // Before the commit record is written, and when the commit is visible or has failed.
 void BeginCommit();
 void EndCommit();
 
-}  // namespace pgquorum::commit_order
+}  // namespace pgquorum::member::commit_order

@@ -9,7 +9,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 // Before each message to another member.
 inline void PaceCopy() {
@@ -26,4 +26,4 @@ inline void PaceCopy() {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

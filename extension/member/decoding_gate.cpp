@@ -17,7 +17,7 @@ extern "C" {
 #include "pgcommon/quorum_flush.h"
 #include "pgcommon/shmem.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 // Long enough for a new primary to settle, or for a late lease to be renewed.
@@ -70,4 +70,4 @@ void GateDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record) {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

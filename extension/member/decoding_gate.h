@@ -3,9 +3,9 @@
 struct LogicalDecodingContext;
 struct XLogRecordBuffer;
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 // Before a record is decoded: waits until a quorum has it.
 void GateDecoding(LogicalDecodingContext* context, XLogRecordBuffer* record);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -39,7 +39,7 @@ extern "C" {
 #include "pgcommon/shmem.h"
 #include "extension/member/commit_order.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 void RequestMemberMemory() {
@@ -68,7 +68,7 @@ void PinServerSettings() {
   }
 }
 
-void AdmitLogin(const Login& login) {
+void AdmitLogin(const hooks::Login& login) {
   // A new process has the setting from the postmaster, without its assign hook having run here.
   shmem::NoteSyncGeneration(static_cast<uint64_t>(guc::sync_generation));
   if (login.authenticated && !login.routed) {
@@ -92,12 +92,12 @@ void AdmitLogin(const Login& login) {
 }
 
 void GateWrites() {
-  if (!Any<&Handlers::writes_on_standby>()) {
+  if (!hooks::Any<&hooks::Handlers::writes_on_standby>()) {
     commit_gate::RefuseWrites();
   }
 }
 
-void GateQuery(const QueryStart& start) {
+void GateQuery(const hooks::QueryStart& start) {
   monitor_guard::CheckQuery(start.query->plannedstmt);
   if (start.writes) {
     GateWrites();
@@ -107,7 +107,7 @@ void GateQuery(const QueryStart& start) {
   }
 }
 
-bool GateUtility(UtilityCall& call) {
+bool GateUtility(pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   monitor_guard::CheckUtility(node);
   const LogStmtLevel level = GetCommandLogLevel(node);
@@ -124,7 +124,7 @@ bool GateUtility(UtilityCall& call) {
 
 // COMMIT PREPARED and ROLLBACK PREPARED have no transaction id of their own, so the gate would not
 // see them at pre-commit.
-void GatePrepared(RunUtility next, UtilityCall call) {
+void GatePrepared(hooks::RunUtility next, pg::UtilityCall call) {
   if (!call.EndsPrepared()) {
     next(call);
     return;
@@ -148,7 +148,7 @@ void GatePrepared(RunUtility next, UtilityCall call) {
       });
 }
 
-void GuardStatement(RunUtility next, UtilityCall call) {
+void GuardStatement(hooks::RunUtility next, pg::UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, CreateTableSpaceStmt)) {
     tablespace_guard::Check(*castNode(CreateTableSpaceStmt, node));
@@ -176,13 +176,13 @@ void GuardObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
 void EndUtility(Node* node) {
   if (IsA(node, DiscardStmt) && (castNode(DiscardStmt, node)->target == DISCARD_ALL ||
                                  castNode(DiscardStmt, node)->target == DISCARD_SEQUENCES)) {
-    Notify<&Handlers::discard_sequences>();
+    hooks::Notify<&hooks::Handlers::discard_sequences>();
   }
   query_latency::NoteWork();
 }
 
 // Without an id, nothing that the transaction wrote to the WAL will be seen by anybody.
-void GateCommit(Commit& commit) {
+void GateCommit(hooks::Commit& commit) {
   if (commit.needs_gate || TransactionIdIsValid(GetTopTransactionIdIfAny())) {
     commit_gate::BeginCommit(commit.needs_quorum);
   }
@@ -200,16 +200,16 @@ void LeaveGate(XactEvent event) {
 
 }  // namespace
 
-Handlers RecoveryHandlers() {
-  Handlers handlers = {};
+hooks::Handlers RecoveryHandlers() {
+  hooks::Handlers handlers = {};
   if (compat::kLeavesFutureTwoPhaseFiles) {
     handlers.before_redo = RemoveFutureTwoPhaseFiles;
   }
   return handlers;
 }
 
-Handlers MemberHandlers(bool member) {
-  Handlers handlers = RecoveryHandlers();
+hooks::Handlers MemberHandlers(bool member) {
+  hooks::Handlers handlers = RecoveryHandlers();
   handlers.request_memory = RequestMemberMemory;
   handlers.create_memory = CreateMemberMemory;
   handlers.login = AdmitLogin;
@@ -217,11 +217,11 @@ Handlers MemberHandlers(bool member) {
   handlers.after_analysis = FilterRewindListing;
   handlers.before_plan = [](Query*& query, const char*) { leader_alias::Resolve(query); };
   handlers.before_query = GateQuery;
-  handlers.run_query = [](RunQuery next, QueryRun run) {
+  handlers.run_query = [](hooks::RunQuery next, hooks::QueryRun run) {
     next(run);
     query_latency::NoteWork();
   };
-  handlers.before_utility = [](UtilityCall& call) {
+  handlers.before_utility = [](pg::UtilityCall& call) {
     look_alikes::PinPathOfScript();
     return GateUtility(call);
   };
@@ -240,7 +240,7 @@ Handlers MemberHandlers(bool member) {
     handlers.run_utility = GuardStatement;
     handlers.access_object = GuardObject;
     handlers.before_decode = GateDecoding;
-    handlers.decide_commit = [](const Commit& /*commit*/) {
+    handlers.decide_commit = [](const hooks::Commit& /*commit*/) {
       if (TransactionIdIsValid(GetTopTransactionIdIfAny())) {
         commit_order::BeginCommit();
       }
@@ -249,4 +249,4 @@ Handlers MemberHandlers(bool member) {
   return handlers;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -3,11 +3,11 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
-Handlers MemberHandlers(bool member);
+hooks::Handlers MemberHandlers(bool member);
 
 // What single-user mode and pg_upgrade need too.
-Handlers RecoveryHandlers();
+hooks::Handlers RecoveryHandlers();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

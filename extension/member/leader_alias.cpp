@@ -17,7 +17,7 @@ extern "C" {
 #include "pgcommon/internal_function.h"
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks::leader_alias {
+namespace pgquorum::member::leader_alias {
 namespace {
 
 // The functions behind the views. node_id is their first column.
@@ -36,7 +36,7 @@ bool IsAliasedFunction(const RangeTblEntry& entry) {
   }
   const Node* call = linitial_node(RangeTblFunction, entry.functions)->funcexpr;
   return IsA(call, FuncExpr) &&
-         reinterpret_cast<const FuncExpr*>(call)->funcid == FindInternalFunction(name, 0);
+         reinterpret_cast<const FuncExpr*>(call)->funcid == pg::FindInternalFunction(name, 0);
 }
 
 // Follows a column down through views and subqueries.
@@ -62,7 +62,7 @@ bool IsNodeId(const Node* node, const Scope* scope) {
 
 // Null if this database has no such function.
 Node* ResolvedName(Node* name) {
-  const Oid function = FindInternalFunction("resolve_node", 1);
+  const Oid function = pg::FindInternalFunction("resolve_node", 1);
   return OidIsValid(function) ? reinterpret_cast<Node*>(makeFuncExpr(
                                     function, TEXTOID, lappend(NIL, name), DEFAULT_COLLATION_OID,
                                     DEFAULT_COLLATION_OID, COERCE_EXPLICIT_CALL))
@@ -147,4 +147,4 @@ void Resolve(Query* query) {
   }
 }
 
-}  // namespace pgquorum::hooks::leader_alias
+}  // namespace pgquorum::member::leader_alias

@@ -8,10 +8,10 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::leader_alias {
+namespace pgquorum::member::leader_alias {
 
 // Where the column is tested for equality with a constant, a parameter or the elements of an array,
 // passes those through pgquorum_internal.resolve_node().
 void Resolve(Query* query);
 
-}  // namespace pgquorum::hooks::leader_alias
+}  // namespace pgquorum::member::leader_alias

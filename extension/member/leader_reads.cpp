@@ -19,7 +19,7 @@ extern "C" {
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
 
-namespace pgquorum::hooks::leader_reads {
+namespace pgquorum::member::leader_reads {
 namespace {
 
 constexpr int kConfirmationTimeoutMs = 10'000;
@@ -94,4 +94,4 @@ void Confirm() {
   confirmed_statement = GetCurrentStatementStartTimestamp();
 }
 
-}  // namespace pgquorum::hooks::leader_reads
+}  // namespace pgquorum::member::leader_reads

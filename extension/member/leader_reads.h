@@ -2,10 +2,10 @@
 // or it fails (docs/design/0038-documented-settings.md).
 #pragma once
 
-namespace pgquorum::hooks::leader_reads {
+namespace pgquorum::member::leader_reads {
 
 // Before a statement reads, after it has taken its snapshot. Raises 55000 on a standby, and RX000
 // when no majority confirms that this node is the primary.
 void Confirm();
 
-}  // namespace pgquorum::hooks::leader_reads
+}  // namespace pgquorum::member::leader_reads

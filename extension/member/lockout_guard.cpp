@@ -19,7 +19,7 @@ extern "C" {
 
 #include "pgcommon/compat.h"
 
-namespace pgquorum::lockout_guard {
+namespace pgquorum::member::lockout_guard {
 namespace {
 
 constexpr char kMemberRole[] = "pgquorum_replicator";
@@ -176,7 +176,7 @@ void RefuseDrop(const DropdbStmt& statement) {
 
 }  // namespace
 
-void Run(hooks::RunUtility next, hooks::UtilityCall call) {
+void Run(hooks::RunUtility next, pg::UtilityCall call) {
   Node* statement = call.statement->utilityStmt;
   if (IsA(statement, DropdbStmt)) {
     RefuseDrop(*castNode(DropdbStmt, statement));
@@ -191,4 +191,4 @@ void Run(hooks::RunUtility next, hooks::UtilityCall call) {
   RefuseLoss(before, ReadAccess());
 }
 
-}  // namespace pgquorum::lockout_guard
+}  // namespace pgquorum::member::lockout_guard

@@ -4,11 +4,11 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::lockout_guard {
+namespace pgquorum::member::lockout_guard {
 
 // Runs the statement, and raises 55000 if it has taken away something that members need. The
 // catalogs are compared, not the words: privileges come and go in many ways. What was missing
 // before stops no statement.
-void Run(hooks::RunUtility next, hooks::UtilityCall call);
+void Run(hooks::RunUtility next, pg::UtilityCall call);
 
-}  // namespace pgquorum::lockout_guard
+}  // namespace pgquorum::member::lockout_guard

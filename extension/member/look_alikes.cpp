@@ -13,7 +13,7 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
-namespace pgquorum::hooks::look_alikes {
+namespace pgquorum::member::look_alikes {
 namespace {
 
 constexpr char kPinnedPath[] = "pg_catalog, pg_temp";
@@ -82,4 +82,4 @@ void PinPathOfScript() {
   }
 }
 
-}  // namespace pgquorum::hooks::look_alikes
+}  // namespace pgquorum::member::look_alikes

@@ -4,7 +4,7 @@
 
 #include "pgcommon/pg.h"
 
-namespace pgquorum::hooks::look_alikes {
+namespace pgquorum::member::look_alikes {
 
 // For each lookup of a name in the schema. Raises in a session of the command line, of another
 // server or of a worker if the schema has the name of one of ours, and is not the extension's.
@@ -14,4 +14,4 @@ void CheckSchema(Oid schema);
 // the extension is registered off the search path.
 void PinPathOfScript();
 
-}  // namespace pgquorum::hooks::look_alikes
+}  // namespace pgquorum::member::look_alikes

@@ -14,7 +14,7 @@
 #include "pgcommon/boundary.h"
 #include "pgcommon/shmem.h"
 
-namespace pgquorum::member_tls {
+namespace pgquorum::member::member_tls {
 namespace {
 
 bool g_in_use = false;
@@ -170,4 +170,4 @@ bool TrustedOwnAuthorityOnly() {
   return g_own_authority_only;
 }
 
-}  // namespace pgquorum::member_tls
+}  // namespace pgquorum::member::member_tls

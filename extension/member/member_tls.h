@@ -6,7 +6,7 @@
 // authority alone.
 #pragma once
 
-namespace pgquorum::member_tls {
+namespace pgquorum::member::member_tls {
 
 // Sets openssl_tls_init_hook.
 void Install();
@@ -16,4 +16,4 @@ bool InUse();
 // And the handshake took no client certificate but one of this cluster's authority.
 bool TrustedOwnAuthorityOnly();
 
-}  // namespace pgquorum::member_tls
+}  // namespace pgquorum::member::member_tls

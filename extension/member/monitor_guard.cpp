@@ -16,7 +16,7 @@ extern "C" {
 
 #include "extension/member/admission.h"
 
-namespace pgquorum::monitor_guard {
+namespace pgquorum::member::monitor_guard {
 namespace {
 
 // The tables behind a view have entries of their own.
@@ -89,4 +89,4 @@ void CheckFunction(Oid function) {
   }
 }
 
-}  // namespace pgquorum::monitor_guard
+}  // namespace pgquorum::member::monitor_guard

@@ -10,11 +10,11 @@ extern "C" {
 #include "nodes/plannodes.h"
 }
 
-namespace pgquorum::monitor_guard {
+namespace pgquorum::member::monitor_guard {
 
 // Also for the queries that functions run.
 void CheckQuery(const PlannedStmt* plan);
 void CheckUtility(const Node* statement);
 void CheckFunction(Oid function);
 
-}  // namespace pgquorum::monitor_guard
+}  // namespace pgquorum::member::monitor_guard

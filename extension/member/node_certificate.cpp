@@ -8,7 +8,7 @@
 #include "extension/member/member_tls.h"
 #include "pgcommon/boundary.h"
 
-namespace pgquorum::node_certificate {
+namespace pgquorum::member::node_certificate {
 
 namespace {
 
@@ -99,4 +99,4 @@ bool HasMemberKey(const Port&, const char*, const char*) {
 
 #endif
 
-}  // namespace pgquorum::node_certificate
+}  // namespace pgquorum::member::node_certificate

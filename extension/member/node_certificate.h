@@ -3,7 +3,7 @@
 
 struct Port;
 
-namespace pgquorum::node_certificate {
+namespace pgquorum::member::node_certificate {
 
 // The server may trust other authorities too (ssl_ca_file), and a common name proves nothing then.
 bool IsFromClusterAuthority(const Port& connection, const char* state_directory);
@@ -18,4 +18,4 @@ bool HasRecordedKey(const char* member, const char* state_directory);
 // Whether it is the key of a data node of the other cluster of a pair.
 bool HasPartnerKey(const Port& connection, const char* state_directory);
 
-}  // namespace pgquorum::node_certificate
+}  // namespace pgquorum::member::node_certificate

@@ -21,7 +21,7 @@ extern "C" {
 #include "extension/member/node_certificate.h"
 #include "pgcommon/shmem.h"
 
-namespace pgquorum::partner_guard {
+namespace pgquorum::member::partner_guard {
 namespace {
 
 // The protocol's XLogData: 'w', the start and the end of the WAL, a time, and the bytes.
@@ -106,4 +106,4 @@ bool IsPartnerSession() {
   return g_partner_session;
 }
 
-}  // namespace pgquorum::partner_guard
+}  // namespace pgquorum::member::partner_guard

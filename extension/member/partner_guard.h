@@ -6,11 +6,11 @@
 
 struct Port;
 
-namespace pgquorum::partner_guard {
+namespace pgquorum::member::partner_guard {
 
 // For a login of pgquorum_replicator. False if it does not have a key of the partner.
 bool Admit(const Port& connection);
 
 bool IsPartnerSession();
 
-}  // namespace pgquorum::partner_guard
+}  // namespace pgquorum::member::partner_guard

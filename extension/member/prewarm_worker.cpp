@@ -29,7 +29,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 // Blocks of one file, which are loaded under one lock.
@@ -152,7 +152,7 @@ void PrewarmMain(dsm_handle handle) {
 }
 
 }  // namespace
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member
 
 PGQUORUM_EXPORT void pgquorum_prewarm_main(Datum);
 void pgquorum_prewarm_main(Datum handle) {

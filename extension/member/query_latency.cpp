@@ -10,7 +10,7 @@ extern "C" {
 
 #include "extension/member/query_latency.h"
 
-namespace pgquorum::hooks::query_latency {
+namespace pgquorum::member::query_latency {
 namespace {
 
 TimestampTz g_statement = 0;
@@ -53,4 +53,4 @@ void EndTransaction(bool committed) {
   Count();
 }
 
-}  // namespace pgquorum::hooks::query_latency
+}  // namespace pgquorum::member::query_latency

@@ -2,10 +2,10 @@
 // commit if they end the transaction. Neither function raises.
 #pragma once
 
-namespace pgquorum::hooks::query_latency {
+namespace pgquorum::member::query_latency {
 
 // After the executor or a utility statement has run, also a nested one.
 void NoteWork();
 void EndTransaction(bool committed);
 
-}  // namespace pgquorum::hooks::query_latency
+}  // namespace pgquorum::member::query_latency

@@ -9,7 +9,7 @@ extern "C" {
 
 #include "extension/member/redo_start.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 // Such a transaction began after the checkpoint, so the WAL has all of it.
 void RemoveFutureTwoPhaseFiles() {
@@ -27,4 +27,4 @@ void RemoveFutureTwoPhaseFiles() {
   FreeDir(directory);
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

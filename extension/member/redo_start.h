@@ -1,8 +1,8 @@
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 // Before redo begins.
 void RemoveFutureTwoPhaseFiles();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -24,7 +24,7 @@ extern "C" {
 #include "extension/member/rewind_source.h"
 #include "pgcommon/compat_replication.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 namespace {
 
@@ -94,4 +94,4 @@ void FilterRewindListing(ParseState* state, Query* query) {
   *query = *filtered;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

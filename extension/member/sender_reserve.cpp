@@ -18,7 +18,7 @@ extern "C" {
 #include "pgcommon/cluster_summary.h"
 #include "pgcommon/shmem.h"
 
-namespace pgquorum::sender_reserve {
+namespace pgquorum::member::sender_reserve {
 namespace {
 
 int OtherDataNodes() {
@@ -74,4 +74,4 @@ void Check(const char* user) {
   }
 }
 
-}  // namespace pgquorum::sender_reserve
+}  // namespace pgquorum::member::sender_reserve

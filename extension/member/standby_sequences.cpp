@@ -29,7 +29,7 @@ extern "C" {
 #include "pgcommon/subtransaction.h"
 #include "extension/hooks/interfaces.h"
 
-namespace pgquorum::standby_sequences {
+namespace pgquorum::member::standby_sequences {
 namespace {
 
 // What this session has drawn in standby transactions. After a promotion PostgreSQL draws, also
@@ -152,13 +152,13 @@ void AddSource(Source source) {
     hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_NEXTVAL, CallNextValue>();
     hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_CURRVAL, CurrentValue>();
     hooks::AroundBuiltin<hooks::Layer::kStandbySequences, F_LASTVAL, LastValue>();
-    hooks::InstallAccessMode();
+    InstallAccessMode();
   }
   g_sources.at(count++) = source;
 }
 
 bool IsServedByPrimary(Oid sequence) {
-  if (PresentSource() == nullptr || !hooks::UserMayWrite()) {
+  if (PresentSource() == nullptr || !UserMayWrite()) {
     return false;
   }
   LockRelationOid(sequence, RowExclusiveLock);
@@ -193,7 +193,7 @@ Query* RewriteIdentities(Query* query) {
 }
 
 Node* InternalCall(const char* name, Oid result, uint32_t argument) {
-  const Oid function = hooks::FindInternalFunction(name, 1);
+  const Oid function = pg::FindInternalFunction(name, 1);
   Const* constant =
       makeConst(INTERNALOID, -1, InvalidOid, sizeof(Datum), UInt32GetDatum(argument), false, true);
   return OidIsValid(function)
@@ -210,15 +210,15 @@ void ForgetDrawnValues() {
   DrawnHere() = {};
 }
 
-}  // namespace pgquorum::standby_sequences
+}  // namespace pgquorum::member::standby_sequences
 
 PGQUORUM_FUNCTION(pgquorum_fusion_next_identity) {
-  return Int64GetDatum(pgquorum::standby_sequences::NextValue(PG_GETARG_OID(0), false));
+  return Int64GetDatum(pgquorum::member::standby_sequences::NextValue(PG_GETARG_OID(0), false));
 }
 
 // The catalogs name the other three for the plans of release 0.2.0.
 PGQUORUM_FUNCTION(pgquorum_fusion_nextval) {
-  return Int64GetDatum(pgquorum::standby_sequences::NextValue(PG_GETARG_OID(0), true));
+  return Int64GetDatum(pgquorum::member::standby_sequences::NextValue(PG_GETARG_OID(0), true));
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_currval) {
@@ -226,5 +226,5 @@ PGQUORUM_FUNCTION(pgquorum_fusion_currval) {
 }
 
 PGQUORUM_FUNCTION(pgquorum_fusion_lastval) {
-  return pgquorum::standby_sequences::LastValue(lastval, fcinfo);
+  return pgquorum::member::standby_sequences::LastValue(lastval, fcinfo);
 }

@@ -9,7 +9,7 @@ extern "C" {
 
 #include <optional>
 
-namespace pgquorum::standby_sequences {
+namespace pgquorum::member::standby_sequences {
 
 struct Source {
   bool (*serves)();  // the present transaction
@@ -35,4 +35,4 @@ void EndTransaction();
 // For DISCARD, and when a pooled session changes its client.
 void ForgetDrawnValues();
 
-}  // namespace pgquorum::standby_sequences
+}  // namespace pgquorum::member::standby_sequences

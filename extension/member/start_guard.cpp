@@ -15,7 +15,7 @@ extern "C" {
 #include "extension/member/start_guard.h"
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 namespace {
 
@@ -58,4 +58,4 @@ void InstallStartGuard() {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

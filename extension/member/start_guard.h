@@ -1,8 +1,8 @@
 // The check hook of wal_consistency_checking, in every mode of the server.
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 void InstallStartGuard();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -15,7 +15,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
 
-namespace pgquorum::hooks::stream_compression {
+namespace pgquorum::member::stream_compression {
 namespace {
 
 // Any server takes it, as a custom parameter. The value names the format.
@@ -36,7 +36,7 @@ std::string_view Compress(std::string_view message) {
 
 int PutCompressed(char type, const char* data, size_t size) {
   if (type != 'd' || size == 0 || data[0] != 'w') {  // CopyData with WAL
-    return PassMessage(MessageFilter::kCompression, type, data, size);
+    return hooks::PassMessage(hooks::MessageFilter::kCompression, type, data, size);
   }
   const std::string_view plain(data, size);
   const std::string_view sent = ShouldCompress() ? Compress(plain) : plain;
@@ -44,7 +44,7 @@ int PutCompressed(char type, const char* data, size_t size) {
   shown.wal_bytes += size;
   shown.sent_bytes += sent.size();
   if (sent.size() <= size) {
-    return PassMessage(MessageFilter::kCompression, type, sent.data(), sent.size());
+    return hooks::PassMessage(hooks::MessageFilter::kCompression, type, sent.data(), sent.size());
   }
   // The sender must not block, and has made room only for its own message.
   pq_putmessage_noblock(type, sent.data(), sent.size());
@@ -90,7 +90,7 @@ void InstallSender(const Port& port) {
       strcmp(port.cmdline_options, kOffer) != 0) {
     return;
   }
-  FilterMessages(MessageFilter::kCompression, PutCompressed);
+  hooks::FilterMessages(hooks::MessageFilter::kCompression, PutCompressed);
 }
 
-}  // namespace pgquorum::hooks::stream_compression
+}  // namespace pgquorum::member::stream_compression

@@ -3,11 +3,11 @@
 
 #include "pgcommon/port.h"
 
-namespace pgquorum::hooks::stream_compression {
+namespace pgquorum::member::stream_compression {
 
 // In a member's postmaster.
 void InstallReceiver();
 // At a login, before the guards that read the outgoing messages.
 void InstallSender(const Port& port);
 
-}  // namespace pgquorum::hooks::stream_compression
+}  // namespace pgquorum::member::stream_compression

@@ -25,7 +25,7 @@ extern "C" {
 #include "extension/member/subscriber_gate.h"
 #include "pgcommon/quorum_flush.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 constexpr int64_t kLongestQuorumPollMs = 16;
@@ -100,4 +100,4 @@ void InstallSubscriberGate() {
   WalReceiverFunctions = &functions;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -1,8 +1,8 @@
 // Wraps the functions of libpqwalreceiver on a member.
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 void InstallSubscriberGate();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

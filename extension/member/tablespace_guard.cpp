@@ -20,7 +20,7 @@ extern "C" {
 #include "pgcommon/row_codec.h"
 #include "pgcommon/shmem.h"
 
-namespace pgquorum::tablespace_guard {
+namespace pgquorum::member::tablespace_guard {
 namespace {
 
 // Those that the server refuses by itself are left to it, with its own words.
@@ -87,4 +87,4 @@ void Check(const CreateTableSpaceStmt& statement) {
   pg::Finally([&] { AskMembers(location, marker); }, [&] { unlink(path); });
 }
 
-}  // namespace pgquorum::tablespace_guard
+}  // namespace pgquorum::member::tablespace_guard

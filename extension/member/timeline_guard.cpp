@@ -29,7 +29,7 @@ void RefuseIfForeign() {
 
 int PutMessage(char type, const char* data, size_t size) {
   if (type == kCopyData || type == kDataRow) {
-    hooks::PaceCopy();
+    member::PaceCopy();
     RefuseIfForeign();
   }
   return hooks::PassMessage(hooks::MessageFilter::kTimeline, type, data, size);

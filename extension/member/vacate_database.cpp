@@ -20,7 +20,7 @@ extern "C" {
 #include "extension/resources.h"
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 namespace {
 
 // The name of the database that the statement needs to itself, or null.
@@ -120,4 +120,4 @@ void VacateDatabase(Node* statement) {
   TerminateWorkers(database);
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

@@ -8,9 +8,9 @@ extern "C" {
 #include "nodes/nodes.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::member {
 
 // Before any utility statement. Raises 55006 for a rename that would cost a site its workers.
 void VacateDatabase(Node* statement);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::member

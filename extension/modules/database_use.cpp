@@ -172,7 +172,7 @@ void FollowTableWrite(Oid table) {
   }
 }
 
-void FollowUtility(const hooks::UtilityCall& call) {
+void FollowUtility(const pg::UtilityCall& call) {
   Node* statement = call.statement->utilityStmt;
   if (call.context == PROCESS_UTILITY_SUBCOMMAND || creating_extension) {
     return;

@@ -30,7 +30,7 @@ void FollowReadLevel();
 // Before a query or COPY writes the table.
 void FollowTableWrite(Oid table);
 
-void FollowUtility(const hooks::UtilityCall& call);
+void FollowUtility(const pg::UtilityCall& call);
 
 // In the postmaster: the server has or had a fusion storage, but cannot load the module.
 void NoteStorageWithoutModule();

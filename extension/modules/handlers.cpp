@@ -136,7 +136,7 @@ void AttachHandlers(bool member) {
     FollowUse();
     return false;
   };
-  handlers.before_utility = [](hooks::UtilityCall& call) {
+  handlers.before_utility = [](pg::UtilityCall& call) {
     FollowUtility(call);
     return false;
   };

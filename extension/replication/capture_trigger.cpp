@@ -23,7 +23,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "extension/guards/trigger_names.h"
 
-namespace pgquorum::hooks::capture_trigger {
+namespace pgquorum::replication::server::capture_trigger {
 
 namespace {
 
@@ -35,7 +35,7 @@ Oid TableNamed(const RangeVar* name) {
 void NoteGap(Oid table, const char* trigger) {
   if (guards::IsOwnTrigger(trigger) && guc::replicate_ddl &&
       OidIsValid(get_trigger_oid(table, trigger, true)) &&
-      OidIsValid(FindInternalFunction("note_capture_gap", 1))) {
+      OidIsValid(pg::FindInternalFunction("note_capture_gap", 1))) {
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.note_capture_gap('%u')", table));
   }
 }
@@ -138,7 +138,7 @@ PlannedStmt* Protect(PlannedStmt* statement) {
 }
 
 void RefuseBypass(Oid table) {
-  if (BypassesTriggers() && replicated_ddl::IsReplicated(table)) {
+  if (BypassesTriggers() && hooks::replicated_ddl::IsReplicated(table)) {
     ereport(
         ERROR,
         (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -150,4 +150,4 @@ void RefuseBypass(Oid table) {
   }
 }
 
-}  // namespace pgquorum::hooks::capture_trigger
+}  // namespace pgquorum::replication::server::capture_trigger

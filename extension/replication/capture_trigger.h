@@ -9,7 +9,7 @@ extern "C" {
 #include "tcop/utility.h"
 }
 
-namespace pgquorum::hooks::capture_trigger {
+namespace pgquorum::replication::server::capture_trigger {
 
 // The statement to run. ENABLE or DISABLE TRIGGER USER or ALL leaves these triggers as they are.
 // A statement that takes one away by name raises an alert.
@@ -19,4 +19,4 @@ PlannedStmt* Protect(PlannedStmt* statement);
 // triggers from firing.
 void RefuseBypass(Oid table);
 
-}  // namespace pgquorum::hooks::capture_trigger
+}  // namespace pgquorum::replication::server::capture_trigger

@@ -16,7 +16,7 @@ extern "C" {
 
 #include "pgcommon/dump_session.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -71,4 +71,4 @@ void RefuseRestOfCleanRestore() {
   }
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

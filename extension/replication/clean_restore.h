@@ -8,7 +8,7 @@ extern "C" {
 #include "nodes/nodes.h"
 }
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 // Before each schema change of a site.
 void RefuseCleanRestore(Node* statement);
@@ -17,4 +17,4 @@ void RefuseCleanRestore(Node* statement);
 // beside the present ones. Only their time tells those sessions from a restore with --data-only.
 void RefuseRestOfCleanRestore();
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

@@ -18,7 +18,7 @@ extern "C" {
 #include "extension/replication/replicated_ddl.h"
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -48,8 +48,8 @@ bool IsForCaptureTriggers(Scope& scope, const AlterTableStmt* alter) {
 
 // The server reports a missing privilege or index itself.
 void CheckReplicaIdentity(Oid table, const ReplicaIdentityStmt* identity) {
-  if (identity->identity_type == REPLICA_IDENTITY_FULL || !IsReplicated(table) ||
-      !compat::OwnsRelation(table) ||
+  if (identity->identity_type == REPLICA_IDENTITY_FULL ||
+      !hooks::replicated_ddl::IsReplicated(table) || !compat::OwnsRelation(table) ||
       (identity->name != nullptr &&
        !OidIsValid(get_relname_relid(identity->name, get_rel_namespace(table))))) {
     return;
@@ -158,4 +158,4 @@ void AddAlterTable(Scope& scope, const AlterTableStmt* alter) {
   }
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

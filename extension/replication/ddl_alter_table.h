@@ -7,10 +7,10 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 void AddAlterTable(Scope& scope, const AlterTableStmt* alter);
 // `element` is a new column, a new constraint or a LIKE clause.
 void AddReferences(Scope& scope, Node* element);
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

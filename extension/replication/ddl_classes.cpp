@@ -6,7 +6,7 @@
 
 #include "pgcommon/compat_ddl.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -198,4 +198,4 @@ ObjectHome HomeOf(ObjectType type) {
 
 #pragma GCC diagnostic pop
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

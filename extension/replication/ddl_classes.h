@@ -11,7 +11,7 @@ extern "C" {
 #include "tcop/cmdtag.h"
 }
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 enum class DdlClass : uint8_t {
   kLocal,    // never leaves the site
@@ -37,4 +37,4 @@ enum class ObjectHome : uint8_t {
 
 ObjectHome HomeOf(ObjectType type);
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

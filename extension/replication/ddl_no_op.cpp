@@ -22,7 +22,7 @@ extern "C" {
 #include "pgcommon/guard.h"
 #include "pgcommon/internal_function.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -34,7 +34,7 @@ bool RelationExists(const RangeVar* name) {
 }
 
 bool HasUnreachableSite() {
-  return OidIsValid(FindInternalFunction("unreachable_site", 0)) &&
+  return OidIsValid(pg::FindInternalFunction("unreachable_site", 0)) &&
          pg::AskAsSuperuser("SELECT pgquorum_internal.unreachable_site()") != nullptr;
 }
 
@@ -229,7 +229,7 @@ bool WillBeSkipped(Node* statement) {
   }
 }
 
-void RunWithoutEffect(const UtilityCall& call, RunUtility execute, const Scope& scope) {
+void RunWithoutEffect(const pg::UtilityCall& call, hooks::RunUtility execute, const Scope& scope) {
   auto run = [&] {
     g_expects_no_effect = true;
     pg::Finally([&] { execute(call); }, [] { g_expects_no_effect = false; });
@@ -243,9 +243,10 @@ void RunWithoutEffect(const UtilityCall& call, RunUtility execute, const Scope& 
   }
 }
 
-void RunUnchecked(const UtilityCall& call, RunUtility execute) {
+void RunUnchecked(const pg::UtilityCall& call, hooks::RunUtility execute) {
   g_expects_no_effect = false;
-  pg::Finally([&] { Run(call, execute); }, [] { g_expects_no_effect = true; });
+  pg::Finally([&] { hooks::replicated_ddl::Run(call, execute); },
+              [] { g_expects_no_effect = true; });
 }
 
 bool ExpectsNoEffect() {
@@ -261,11 +262,11 @@ void CheckObjectAccess(ObjectAccessType access, Oid /*catalog*/, Oid /*object*/,
   }
 }
 
-bool RepeatsWhatIsThere(const UtilityCall& call, RunUtility execute) {
+bool RepeatsWhatIsThere(const pg::UtilityCall& call, hooks::RunUtility execute) {
   if (!MayBeTried(call.statement->utilityStmt) || !HasUnreachableSite()) {
     return false;
   }
-  UtilityCall trial = call;
+  pg::UtilityCall trial = call;
   trial.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
   const char* before = CatalogDigest();
   bool same = false;
@@ -277,4 +278,4 @@ bool RepeatsWhatIsThere(const UtilityCall& call, RunUtility execute) {
   return same;
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

@@ -16,7 +16,7 @@ extern "C" {
 #include "extension/replication/ddl_alter_table.h"
 #include "extension/replication/ddl_targets.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -381,4 +381,4 @@ Scope ScopeOf(Node* statement) {
   return scope;
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

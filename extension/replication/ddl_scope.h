@@ -8,7 +8,7 @@ extern "C" {
 #include "storage/lockdefs.h"
 }
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 struct Scope {
   bool shared = false;  // it names an object that all sites have
@@ -40,4 +40,4 @@ bool IsInGroupFor(Node* statement);
 bool HasMigrationFunctions();
 bool IsReplicatedSchema(const char* name);
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

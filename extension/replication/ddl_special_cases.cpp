@@ -22,7 +22,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/internal_function.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -47,7 +47,7 @@ void CheckExplain(const ExplainStmt* explain) {
 // `drops`: DROP OWNED, which also revokes the roles' privileges.
 void CheckOwned(List* roles, bool drops) {
   ListCell* cell = nullptr;
-  foreach (cell, OidIsValid(FindInternalFunction("shared_object_of", 2)) ? roles : NIL) {
+  foreach (cell, OidIsValid(pg::FindInternalFunction("shared_object_of", 2)) ? roles : NIL) {
     const Oid role = get_rolespec_oid(lfirst_node(RoleSpec, cell), false);
     const char* object =
         has_privs_of_role(GetUserId(), role)  // or the server refuses
@@ -85,7 +85,7 @@ void ReplicateNewSchema(Node* statement) {
       OidIsValid(get_namespace_oid(name, true))) {
     return;  // the server refuses the last three
   }
-  if (!OidIsValid(FindInternalFunction("replicate_new_schema", 2))) {
+  if (!OidIsValid(pg::FindInternalFunction("replicate_new_schema", 2))) {
     Refuse("a replicated schema cannot be renamed until all sites are updated",
            "Run ALTER EXTENSION pgquorum UPDATE at every site.");
   }
@@ -95,7 +95,7 @@ void ReplicateNewSchema(Node* statement) {
                                  : "NULL"));
 }
 
-UtilityCall WithoutTemporaryNames(const UtilityCall& call) {
+pg::UtilityCall WithoutTemporaryNames(const pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   if (!IsA(node, DropStmt)) {
     return call;
@@ -115,7 +115,7 @@ UtilityCall WithoutTemporaryNames(const UtilityCall& call) {
                      NameListToQuotedString(lfirst_node(List, cell)));
   }
   appendStringInfoString(&text, drop->behavior == DROP_CASCADE ? " CASCADE" : "");
-  UtilityCall shorter = call;
+  pg::UtilityCall shorter = call;
   shorter.query = text.data;
   shorter.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
   shorter.statement->stmt_location = 0;
@@ -123,7 +123,7 @@ UtilityCall WithoutTemporaryNames(const UtilityCall& call) {
   return shorter;
 }
 
-void MarkClusteredPartitions(const UtilityCall& call) {
+void MarkClusteredPartitions(const pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   if (!IsA(node, ClusterStmt) || castNode(ClusterStmt, node)->indexname == nullptr ||
       IsInTransactionBlock(call.context == PROCESS_UTILITY_TOPLEVEL)) {
@@ -153,4 +153,4 @@ void MarkClusteredPartitions(const UtilityCall& call) {
   }
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

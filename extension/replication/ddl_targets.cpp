@@ -37,7 +37,7 @@ extern "C" {
 #include "pgcommon/internal_function.h"
 #include "pgcommon/internal_table.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -123,7 +123,7 @@ bool HasTemporarySchema() {
 
 bool EndsWithSession(Oid catalog, Oid object) {
   return object >= FirstNormalObjectId && HasTemporarySchema() &&
-         OidIsValid(FindInternalFunction("temporary_objects", 0)) &&
+         OidIsValid(pg::FindInternalFunction("temporary_objects", 0)) &&
          pg::AskAsSuperuser(psprintf("SELECT 1 FROM pgquorum_internal.temporary_objects()"
                                      " WHERE (catalog, object) OPERATOR(pg_catalog.=) ('%u', '%u')",
                                      catalog, object)) != nullptr;
@@ -220,7 +220,7 @@ bool IsReplicatedSchema(const char* name) {
 
 Oid ReplicatedRoot(Oid relation) {
   Oid table = TableOf(relation);
-  if (!OidIsValid(table) || !IsReplicated(table)) {
+  if (!OidIsValid(table) || !hooks::replicated_ddl::IsReplicated(table)) {
     return InvalidOid;
   }
   List* ancestors = get_rel_relispartition(table) ? get_partition_ancestors(table) : NIL;
@@ -409,4 +409,4 @@ bool IsSpreadSequence(const RangeVar* name) {
                             ObjectIdGetDatum(RangeVarGetRelid(name, NoLock, true)));
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

@@ -7,7 +7,7 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 void AddSchema(Scope& scope, Oid schema);
 // An object in no schema. It is shared once the group has replicated a schema.
@@ -47,4 +47,4 @@ DefElem* LastOption(List* options, const char* name);
 [[noreturn]] void Refuse(const char* message, const char* hint);
 [[noreturn]] void RefuseUnclassed();
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

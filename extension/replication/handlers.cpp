@@ -24,7 +24,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "pgcommon/site_transactions.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::replication::server {
 namespace {
 
 replication::SiteTransactions g_site = {};
@@ -35,30 +35,31 @@ void TellSite(XactEvent event) {
   }
 }
 
-bool ProtectCapture(UtilityCall& call) {
+bool ProtectCapture(pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   call.statement = capture_trigger::Protect(call.statement);
   if (IsA(node, CopyStmt)) {
-    read_level::BeforeCopy(castNode(CopyStmt, node));
+    hooks::read_level::BeforeCopy(castNode(CopyStmt, node));
   }
   return false;
 }
 
 // Any role can choose such a name, but only a site may keep its rows out of the stream with it.
-bool EndsBranchWithRows(const UtilityCall& call) {
+bool EndsBranchWithRows(const pg::UtilityCall& call) {
   return call.EndsPrepared() &&
          pg::IsBranchWithRows(castNode(TransactionStmt, call.statement->utilityStmt)->gid) &&
          (superuser() || is_member_of_role(GetUserId(), get_role_oid("pgquorum_site", true)));
 }
 
-void RunAtSites(RunUtility next, UtilityCall call) {
+void RunAtSites(hooks::RunUtility next, pg::UtilityCall call) {
   if (EndsBranchWithRows(call)) {
     pg::BeginSchemaChangeCommit(
         pg::CommitOfBranch(castNode(TransactionStmt, call.statement->utilityStmt)->gid));
     pg::Finally([&] { next(call); }, [] { pg::EndSchemaChangeCommit(); });
   } else {
-    static RunUtility inner = next;  // the same at each call
-    replicated_ddl::Run(call, [](UtilityCall here) { seed_values::RunStatement(here, inner); });
+    static hooks::RunUtility inner = next;  // the same at each call
+    hooks::replicated_ddl::Run(
+        call, [](pg::UtilityCall here) { seed_values::RunStatement(here, inner); });
   }
 }
 
@@ -70,33 +71,33 @@ void RewriteForReplication(Query*& query, const char* /*text*/) {
 
 void AttachReplication(bool /*member*/) {
   *find_rendezvous_variable(replication::kSiteTransactions) = &g_site;
-  Handlers handlers = {};
+  hooks::Handlers handlers = {};
   if (guc::replication_databases[0] != '\0') {
     handlers.before_plan = RewriteForReplication;
   }
   handlers.before_table_write = [](Oid table) {
     capture_trigger::RefuseBypass(table);
-    replicated_ddl::BeforeWrite(table);
+    schema_changes::BeforeWrite(table);
   };
-  handlers.before_query = [](const QueryStart& start) {
+  handlers.before_query = [](const hooks::QueryStart& start) {
     if (start.runs) {
-      read_level::BeforeQuery(start.query);
+      hooks::read_level::BeforeQuery(start.query);
     }
   };
   handlers.before_utility = ProtectCapture;
   handlers.run_utility = RunAtSites;
-  handlers.access_object = replicated_ddl::CheckObjectAccess;
-  handlers.check_commit = [](const Commit& commit) { TellSite(commit.event()); };
+  handlers.access_object = schema_changes::CheckObjectAccess;
+  handlers.check_commit = [](const hooks::Commit& commit) { TellSite(commit.event()); };
   handlers.end_transaction = TellSite;
   handlers.subtransaction = [](SubXactEvent event) {
     if (g_site.subtransaction != nullptr) {
       g_site.subtransaction(event);
     }
   };
-  Attach(Part::kReplication, handlers);
+  hooks::Attach(hooks::Part::kReplication, handlers);
 }
 
 }  // namespace
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::replication::server
 
 PGQUORUM_MODULE(pgquorum::hooks::AttachReplication);

@@ -22,7 +22,7 @@ extern "C" {
 #include "pgcommon/compat_ddl.h"
 #include "pgcommon/internal_function.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -71,7 +71,7 @@ const char* AsFailedBuild(const char* statement) {
   return psprintf("%s%s", kFailedBuildMark, statement);
 }
 
-bool RunIfFailedBuild(const UtilityCall& call) {
+bool RunIfFailedBuild(const pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   if (!IsA(node, IndexStmt) || !castNode(IndexStmt, node)->concurrent ||
       call.context == PROCESS_UTILITY_TOPLEVEL ||
@@ -98,9 +98,9 @@ bool RebuildsIndexes(Node* statement) {
                    IsA(statement, ClusterStmt);
 }
 
-void RunRebuild(const UtilityCall& call, RunUtility execute) {
-  const bool in_group =
-      pg::IsInstalled() && IsInGroup() && OidIsValid(FindInternalFunction("invalid_indexes", 0));
+void RunRebuild(const pg::UtilityCall& call, hooks::RunUtility execute) {
+  const bool in_group = pg::IsInstalled() && IsInGroup() &&
+                        OidIsValid(pg::FindInternalFunction("invalid_indexes", 0));
   const char* invalid =
       in_group ? pg::AskAsSuperuser("SELECT pgquorum_internal.invalid_indexes()") : nullptr;
   if (Node* node = call.statement->utilityStmt; invalid != nullptr && IsA(node, ReindexStmt)) {
@@ -114,4 +114,4 @@ void RunRebuild(const UtilityCall& call, RunUtility execute) {
   }
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

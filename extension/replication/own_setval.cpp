@@ -16,11 +16,11 @@ extern "C" {
 #include "pgcommon/ask.h"
 #include "pgcommon/sequence_state.h"
 
-namespace pgquorum::hooks::own_setval {
+namespace pgquorum::replication::server::own_setval {
 
 namespace {
 
-constexpr std::array<Replacement, 2> kSetval = {
+constexpr std::array<pg::Replacement, 2> kSetval = {
     {{F_SETVAL_REGCLASS_INT8, "setval"}, {F_SETVAL_REGCLASS_INT8_BOOL, "setval"}}};
 
 // Locks it as setval() does, so that the answer and the sequence's layout last.
@@ -36,10 +36,10 @@ bool MovesSpreadSequence(Oid sequence) {
 }  // namespace
 
 void ReplaceCalls(Query* query) {
-  CallInternalFunctions(query, kSetval);
+  pg::CallInternalFunctions(query, kSetval);
 }
 
-}  // namespace pgquorum::hooks::own_setval
+}  // namespace pgquorum::replication::server::own_setval
 
 // PostgreSQL's function reports a missing privilege or a value out of bounds.
 PGQUORUM_FUNCTION(pgquorum_setval) {
@@ -48,11 +48,11 @@ PGQUORUM_FUNCTION(pgquorum_setval) {
   const int64 value = PG_GETARG_INT64(1);
   const bool called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
   InvokeFunctionExecuteHook(F_SETVAL_REGCLASS_INT8);  // a router must learn of the new currval()
-  if (!hooks::own_setval::MovesSpreadSequence(sequence)) {
+  if (!own_setval::MovesSpreadSequence(sequence)) {
     return OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
                             Int64GetDatum(value), BoolGetDatum(called));
   }
-  const bool tells_sites = OidIsValid(hooks::FindInternalFunction("after_setval", 4));
+  const bool tells_sites = OidIsValid(pg::FindInternalFunction("after_setval", 4));
   const char* arguments = psprintf("'%u', '" INT64_FORMAT "'", sequence, value);
   const char* rounded =
       pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.%s(%s)",

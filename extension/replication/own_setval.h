@@ -9,9 +9,9 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::own_setval {
+namespace pgquorum::replication::server::own_setval {
 
 // Before the query is planned.
 void ReplaceCalls(Query* query);
 
-}  // namespace pgquorum::hooks::own_setval
+}  // namespace pgquorum::replication::server::own_setval

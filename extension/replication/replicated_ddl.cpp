@@ -32,6 +32,8 @@ extern "C" {
 
 namespace pgquorum::hooks::replicated_ddl {
 
+using namespace replication::server::schema_changes;  // lint: allow(using) the steps of this file
+
 namespace {
 
 // Outside of replicated schemas, what each site decides for itself (storage, triggers, owners,
@@ -228,7 +230,7 @@ void RequireEventTriggers(Node* node) {
 }
 
 // With the SQL functions of release 0.1.0, until ALTER EXTENSION UPDATE.
-void RunBeforeUpdate(const UtilityCall& call, RunUtility execute) {
+void RunBeforeUpdate(const pg::UtilityCall& call, RunUtility execute) {
   if (Oid moved = Moved(call.statement->utilityStmt)) {
     RefuseRename(moved);
   }
@@ -278,7 +280,7 @@ void NoticeLocalTable(const Node* node) {
   }
 }
 
-void RunAtThisSite(const UtilityCall& call, RunUtility execute, const Scope& scope) {
+void RunAtThisSite(const pg::UtilityCall& call, RunUtility execute, const Scope& scope) {
   // The statement may drop the table, or end the transaction with its memory.
   NameData table = {};
   if (const char* name = get_rel_name(scope.table)) {
@@ -296,7 +298,7 @@ void RunAtThisSite(const UtilityCall& call, RunUtility execute, const Scope& sco
   }
 }
 
-void RunWhereItApplies(const UtilityCall& call, RunUtility execute, DdlClass decision) {
+void RunWhereItApplies(const pg::UtilityCall& call, RunUtility execute, DdlClass decision) {
   Node* node = call.statement->utilityStmt;
   const Scope scope = ScopeOf(node);
   const bool may_be_shared = scope.shared || OidIsValid(scope.table);
@@ -333,7 +335,7 @@ bool IsReplicated(Oid table) {
   return OidIsValid(get_trigger_oid(table, replication::kGuardTrigger, true)) && pg::IsInstalled();
 }
 
-void Run(const UtilityCall& call, RunUtility execute) {
+void Run(const pg::UtilityCall& call, RunUtility execute) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, VariableSetStmt) && IsOn()) {
     RefuseRestOfCleanRestore();

@@ -9,6 +9,6 @@ namespace pgquorum::hooks::replicated_ddl {
 bool IsReplicated(Oid table);
 
 // Executes the statement here and, if it changes what the sites share, at the others.
-void Run(const UtilityCall& call, RunUtility execute);
+void Run(const pg::UtilityCall& call, RunUtility execute);
 
 }  // namespace pgquorum::hooks::replicated_ddl

@@ -29,7 +29,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 namespace {
 
@@ -148,14 +148,14 @@ bool IsAboutUniqueIndex(Node* node) {
   return unique;
 }
 
-UtilityCall WithOwnTree(UtilityCall call) {
+pg::UtilityCall WithOwnTree(pg::UtilityCall call) {
   call.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
   return call;
 }
 
 // A unique index decides which rows a table has, so all sites get or lose it at the same moment.
-UtilityCall WithoutConcurrently(const UtilityCall& original) {
-  UtilityCall call = WithOwnTree(original);
+pg::UtilityCall WithoutConcurrently(const pg::UtilityCall& original) {
+  pg::UtilityCall call = WithOwnTree(original);
   Node* node = call.statement->utilityStmt;
   (IsA(node, IndexStmt) ? castNode(IndexStmt, node)->concurrent
                         : castNode(DropStmt, node)->concurrent) = false;
@@ -185,7 +185,7 @@ void LeaveInvalidIndex(const char* statement, Oid table, bool is_here) {
 }
 
 // Runs this site's part of CREATE INDEX CONCURRENTLY.
-void BuildIndex(const UtilityCall& call, RunUtility execute, Oid table) {
+void BuildIndex(const pg::UtilityCall& call, hooks::RunUtility execute, Oid table) {
   const bool commits = IsConcurrent(call.statement->utilityStmt);
   const LocalTransactionId first = compat::MyLocalTransactionId();
   MemoryContextSwitchTo(PortalContext);  // outlives the transaction
@@ -202,7 +202,7 @@ void BuildIndex(const UtilityCall& call, RunUtility execute, Oid table) {
 }
 
 // `node`: the statement as the user has written it.
-void RunOwnPart(Node* node, const UtilityCall& call, RunUtility execute, Oid table) {
+void RunOwnPart(Node* node, const pg::UtilityCall& call, hooks::RunUtility execute, Oid table) {
   if (IsA(node, IndexStmt) && IsConcurrent(node)) {
     BuildIndex(call, execute, table);
   } else {
@@ -211,7 +211,7 @@ void RunOwnPart(Node* node, const UtilityCall& call, RunUtility execute, Oid tab
 }
 
 // Outside of any transaction, and so one site after the other.
-void RunConcurrently(const UtilityCall& call, RunUtility execute, Oid table) {
+void RunConcurrently(const pg::UtilityCall& call, hooks::RunUtility execute, Oid table) {
   Node* node = call.statement->utilityStmt;
   // The statement ends the transaction, and its memory with it.
   MemoryContext caller = MemoryContextSwitchTo(PortalContext);
@@ -226,7 +226,7 @@ void RunConcurrently(const UtilityCall& call, RunUtility execute, Oid table) {
 }
 
 // By the server's scanner: names, literals and comments may have the word too.
-const char* TextWithoutConcurrently(const UtilityCall& call) {
+const char* TextWithoutConcurrently(const pg::UtilityCall& call) {
   constexpr std::string_view kKeyword = "concurrently";
   char* text = TextOf(call);
   core_yy_extra_type extra;
@@ -244,7 +244,7 @@ const char* TextWithoutConcurrently(const UtilityCall& call) {
 }
 
 // Called after the statement has run here.
-const char* RemoteText(const UtilityCall& call, ChangeKind kind) {
+const char* RemoteText(const pg::UtilityCall& call, ChangeKind kind) {
   Node* node = call.statement->utilityStmt;
   if (DropsIndex(node) && kind == ChangeKind::kObject) {
     return DropIndexText(castNode(DropStmt, node), false);
@@ -266,7 +266,7 @@ const char* RemoteText(const UtilityCall& call, ChangeKind kind) {
 
 }  // namespace
 
-char* TextOf(const UtilityCall& call) {
+char* TextOf(const pg::UtilityCall& call) {
   const PlannedStmt* statement = call.statement;
   int start = Max(statement->stmt_location, 0);
   int length =
@@ -281,7 +281,7 @@ void BeforeWrite(Oid table) {
   LOCKTAG tag;
   SET_LOCKTAG_RELATION(tag, MyDatabaseId, table);
   if (compat::HoldsLock(tag, ShareRowExclusiveLock) ||
-      compat::HoldsLock(tag, AccessExclusiveLock) || !IsReplicated(table)) {
+      compat::HoldsLock(tag, AccessExclusiveLock) || !hooks::replicated_ddl::IsReplicated(table)) {
     return;
   }
   // Until ALTER EXTENSION UPDATE, the function may be missing.
@@ -292,7 +292,7 @@ void BeforeWrite(Oid table) {
   }
 }
 
-void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& scope,
+void RunAtAllSites(const pg::UtilityCall& call, hooks::RunUtility execute, const Scope& scope,
                    ChangeKind kind) {
   Node* node = call.statement->utilityStmt;
   if (XactReadOnly || RecoveryInProgress()) {
@@ -308,7 +308,7 @@ void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& sco
       return;
     }
   }
-  UtilityCall local = IsConcurrent(node) ? WithoutConcurrently(call) : WithOwnTree(call);
+  pg::UtilityCall local = IsConcurrent(node) ? WithoutConcurrently(call) : WithOwnTree(call);
   const char* begun = Begin(TextOf(call), scope, kind);
   // The statement must see the rows that other sites have sent meanwhile.
   PushActiveSnapshot(GetTransactionSnapshot());
@@ -321,7 +321,7 @@ void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& sco
 
 // Another site builds an index here with SET ROLE. Analyzing its expressions can call the owner's
 // functions, which must not be able to undo that; the server restricts the rest of the build.
-void RunLocally(const UtilityCall& call, RunUtility execute) {
+void RunLocally(const pg::UtilityCall& call, hooks::RunUtility execute) {
   Node* node = call.statement->utilityStmt;
   if (RunIfFailedBuild(call)) {
     return;
@@ -330,7 +330,7 @@ void RunLocally(const UtilityCall& call, RunUtility execute) {
     execute(call);
     return;
   }
-  UtilityCall analyzed = WithOwnTree(call);
+  pg::UtilityCall analyzed = WithOwnTree(call);
   auto* index = castNode(IndexStmt, analyzed.statement->utilityStmt);
   Oid table = RangeVarGetRelidExtended(index->relation, ShareUpdateExclusiveLock, 0,
                                        RangeVarCallbackOwnsRelation, nullptr);
@@ -347,11 +347,11 @@ void RunLocally(const UtilityCall& call, RunUtility execute) {
   execute(analyzed);
 }
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes
 
 // system.replicate_ddl(statement text)
 PGQUORUM_FUNCTION(pgquorum_replicate_ddl) {
-  using namespace pgquorum::hooks::replicated_ddl;
+  using namespace pgquorum::replication::server::schema_changes;
   if (PG_ARGISNULL(0)) {
     ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the statement is null")));
   }

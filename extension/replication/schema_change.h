@@ -6,7 +6,7 @@
 #include "extension/replication/ddl_scope.h"
 #include "extension/replication/replicated_ddl.h"
 
-namespace pgquorum::hooks::replicated_ddl {
+namespace pgquorum::replication::server::schema_changes {
 
 enum class ChangeKind : uint8_t {
   kTable,   // of a table's definition, which sites of release 0.1.0 can take too
@@ -14,15 +14,15 @@ enum class ChangeKind : uint8_t {
   kAny,     // given to system.replicate_ddl()
 };
 
-void RunAtAllSites(const UtilityCall& call, RunUtility execute, const Scope& scope,
+void RunAtAllSites(const pg::UtilityCall& call, hooks::RunUtility execute, const Scope& scope,
                    ChangeKind kind);
 // With pgquorum.replicate_ddl = off.
-void RunLocally(const UtilityCall& call, RunUtility execute);
+void RunLocally(const pg::UtilityCall& call, hooks::RunUtility execute);
 
 // After a schema change, a transaction locks a table at all sites before it writes it. A write of
 // another site could else wait here for its rows, and would never be applied.
 void BeforeWrite(Oid table);
 
-char* TextOf(const UtilityCall& call);
+char* TextOf(const pg::UtilityCall& call);
 
-}  // namespace pgquorum::hooks::replicated_ddl
+}  // namespace pgquorum::replication::server::schema_changes

@@ -23,11 +23,11 @@ extern "C" {
 #include "pgcommon/sequence_state.h"
 #include "pgcommon/tree_walk.h"
 
-namespace pgquorum::hooks::seed_values {
+namespace pgquorum::replication::server::seed_values {
 
 namespace {
 
-constexpr std::array<Replacement, 1> kNextval = {{{F_NEXTVAL, "nextval"}}};
+constexpr std::array<pg::Replacement, 1> kNextval = {{{F_NEXTVAL, "nextval"}}};
 
 // False for a sequence in ordinary use, whose plans so stay as they are.
 bool MayGiveSeeds(Oid sequence) {
@@ -80,7 +80,7 @@ void BeforeAlterSequence(const AlterSeqStmt* alter) {
       strcmp(linitial_node(DefElem, alter->options)->defname, "owned_by") == 0;
   const Oid sequence = RangeVarGetRelid(alter->sequence, NoLock, true);
   if (!only_owned_by && pg::MayBeSpread(sequence) && compat::OwnsRelation(sequence) &&
-      OidIsValid(FindInternalFunction("before_alter_sequence", 1))) {
+      OidIsValid(pg::FindInternalFunction("before_alter_sequence", 1))) {
     pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.before_alter_sequence('%u')", sequence));
     CommandCounterIncrement();
   }
@@ -95,7 +95,7 @@ void BeforeAlterIdentities(const AlterTableStmt* alter) {
                           ? RangeVarGetRelid(alter->relation, NoLock, true)
                           : InvalidOid;
     if (OidIsValid(table) && compat::OwnsRelation(table) &&
-        OidIsValid(FindInternalFunction("before_alter_identity", 2))) {
+        OidIsValid(pg::FindInternalFunction("before_alter_identity", 2))) {
       pg::AskAsSuperuser(psprintf("SELECT pgquorum_internal.before_alter_identity('%u', %s)", table,
                                   quote_literal_cstr(command->name)));
       CommandCounterIncrement();
@@ -106,8 +106,8 @@ void BeforeAlterIdentities(const AlterTableStmt* alter) {
 // COPY plans no query. A column that it fills from a sequence is one that its list leaves out.
 void BeforeCopyFrom(const CopyStmt* copy) {
   const Oid table = RangeVarGetRelid(copy->relation, NoLock, true);
-  if (!OidIsValid(table) || !replicated_ddl::IsReplicated(table) || !compat::OwnsRelation(table) ||
-      !OidIsValid(FindInternalFunction("before_copy", 2))) {
+  if (!OidIsValid(table) || !hooks::replicated_ddl::IsReplicated(table) ||
+      !compat::OwnsRelation(table) || !OidIsValid(pg::FindInternalFunction("before_copy", 2))) {
     return;
   }
   StringInfoData columns;
@@ -126,15 +126,15 @@ List* IdentitySources(const CreateStmt* create) {
   foreach (cell, create->tableElts) {
     const auto* like = static_cast<TableLikeClause*>(lfirst(cell));
     if (IsA(like, TableLikeClause) && (like->options & CREATE_TABLE_LIKE_IDENTITY) != 0 &&
-        !XactReadOnly && OidIsValid(FindInternalFunction("after_like", 2)) &&
-        replicated_ddl::IsInGroup()) {
+        !XactReadOnly && OidIsValid(pg::FindInternalFunction("after_like", 2)) &&
+        schema_changes::IsInGroup()) {
       sources = lappend_oid(sources, RangeVarGetRelid(like->relation, NoLock, true));
     }
   }
   return sources;
 }
 
-void CreateTableLike(const UtilityCall& call, RunUtility execute, List* sources) {
+void CreateTableLike(const pg::UtilityCall& call, hooks::RunUtility execute, List* sources) {
   const RangeVar* name = castNode(CreateStmt, call.statement->utilityStmt)->relation;
   const Oid schema = RangeVarGetCreationNamespace(name);
   const bool existed = OidIsValid(get_relname_relid(name->relname, schema));
@@ -153,15 +153,15 @@ Query* ReplaceDraws(Query* query) {
   if (RecoveryInProgress() || !pg::AnyNode(reinterpret_cast<Node*>(query), MayDrawSeed)) {
     return query;
   }
-  Oid function = FindInternalFunction("next_identity", 1);
-  if (!OidIsValid(function) || !replicated_ddl::IsInGroup()) {
+  Oid function = pg::FindInternalFunction("next_identity", 1);
+  if (!OidIsValid(function) || !schema_changes::IsInGroup()) {
     return query;
   }
-  CallInternalFunctions(query, kNextval);
+  pg::CallInternalFunctions(query, kNextval);
   return castNode(Query, ReplaceIdentities(reinterpret_cast<Node*>(query), &function));
 }
 
-void RunStatement(const UtilityCall& call, RunUtility execute) {
+void RunStatement(const pg::UtilityCall& call, hooks::RunUtility execute) {
   Node* node = call.statement->utilityStmt;
   if (List* sources = IsA(node, CreateStmt) ? IdentitySources(castNode(CreateStmt, node)) : NIL) {
     CreateTableLike(call, execute, sources);
@@ -178,4 +178,4 @@ void RunStatement(const UtilityCall& call, RunUtility execute) {
   execute(call);
 }
 
-}  // namespace pgquorum::hooks::seed_values
+}  // namespace pgquorum::replication::server::seed_values

@@ -8,12 +8,12 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::seed_values {
+namespace pgquorum::replication::server::seed_values {
 
 // Before the query is planned. Returns it, or a changed copy.
 Query* ReplaceDraws(Query* query);
 
 // Runs a statement or one of its parts here, inside its schema change if it is one.
-void RunStatement(const UtilityCall& call, RunUtility execute);
+void RunStatement(const pg::UtilityCall& call, hooks::RunUtility execute);
 
-}  // namespace pgquorum::hooks::seed_values
+}  // namespace pgquorum::replication::server::seed_values

@@ -10,7 +10,7 @@ extern "C" {
 
 #include "extension/replication/replicated_ddl.h"
 
-namespace pgquorum::hooks::trigger_writes {
+namespace pgquorum::replication::server::trigger_writes {
 
 namespace {
 
@@ -27,7 +27,7 @@ void SkipReplicatedWrites(Query* query) {
     SkipReplicatedWrites(castNode(Query, lfirst_node(CommonTableExpr, cell)->ctequery));
   }
   if (query->resultRelation == 0 ||
-      !replicated_ddl::IsReplicated(rt_fetch(query->resultRelation, query->rtable)->relid)) {
+      !hooks::replicated_ddl::IsReplicated(rt_fetch(query->resultRelation, query->rtable)->relid)) {
     return;
   }
   if (query->returningList != NIL) {  // the trigger could put the missing values into the row
@@ -55,4 +55,4 @@ void SkipIfApplying(Query* query) {
   }
 }
 
-}  // namespace pgquorum::hooks::trigger_writes
+}  // namespace pgquorum::replication::server::trigger_writes

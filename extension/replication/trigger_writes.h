@@ -9,9 +9,9 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::trigger_writes {
+namespace pgquorum::replication::server::trigger_writes {
 
 // In such a trigger, makes the query write no row of a replicated table. Raises if it returns some.
 void SkipIfApplying(Query* query);
 
-}  // namespace pgquorum::hooks::trigger_writes
+}  // namespace pgquorum::replication::server::trigger_writes

@@ -23,98 +23,96 @@
 #include "extension/hooks/events.h"
 #include "extension/modules/entry.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::router::server {
 namespace {
-
-namespace escapes = router::server::escapes;
 
 template <auto kHandler, typename... Arguments>
 void IfMarking(Arguments... arguments) {
-  if (router::server::MarksCommits()) {
+  if (MarksCommits()) {
     kHandler(arguments...);
   }
 }
 
-void SetMarkerHandlers(Handlers& handlers) {
+void SetMarkerHandlers(hooks::Handlers& handlers) {
   handlers.before_table_write = IfMarking<escapes::CheckTableWrite>;
   handlers.before_function = IfMarking<escapes::CheckCall>;
-  handlers.run_query = [](RunQuery next, QueryRun run) {
+  handlers.run_query = [](hooks::RunQuery next, hooks::QueryRun run) {
     next(run);
-    IfMarking<router::server::NoteQueryRun>(run.query);
+    IfMarking<NoteQueryRun>(run.query);
   };
-  handlers.end_utility = IfMarking<router::server::NoteUtilityEnd>;
-  handlers.prepare_commit = [](Commit& commit) { router::server::MarkCommit(commit); };
+  handlers.end_utility = IfMarking<NoteUtilityEnd>;
+  handlers.prepare_commit = [](hooks::Commit& commit) { MarkCommit(commit); };
 }
 
 void WrapSessionFunctions() {
-  router::server::WrapIdentityFunctions();
-  router::server::WrapSignalFunctions();
-  router::server::WrapCurrentSetting();
-  router::server::WrapSetConfig();
-  router::server::WrapSequenceFunctions();
-  router::server::WrapStatementList();
-  router::server::WrapChannelList();
-  router::server::WrapNotify();
-  router::server::WrapSnapshotExport();
+  WrapIdentityFunctions();
+  WrapSignalFunctions();
+  WrapCurrentSetting();
+  WrapSetConfig();
+  WrapSequenceFunctions();
+  WrapStatementList();
+  WrapChannelList();
+  WrapNotify();
+  WrapSnapshotExport();
 }
 
 void OfferInterface() {
   namespace server = router::server;
-  g_router = {.is_routed = [] { return server::g_purpose.has_value(); },
-              .retries_on_primary = server::IsPooledWriter,
-              .serves_primary = [] { return server::g_serves_primary; },
-              .redirect_to_primary = [] { pg::Entry(server::BeforeRefusalOfInstance); },
-              .note_changed_page = server::NoteChangedPage,
-              .name_sender = server::NameSender,
-              .note_drawn_value = server::NoteDrawnValue,
-              .note_set_value = server::EnterSetValue,
-              .find_current_value = server::FindCurrentValue};
+  hooks::g_router = {.is_routed = [] { return g_purpose.has_value(); },
+                     .retries_on_primary = IsPooledWriter,
+                     .serves_primary = [] { return g_serves_primary; },
+                     .redirect_to_primary = [] { pg::Entry(BeforeRefusalOfInstance); },
+                     .note_changed_page = NoteChangedPage,
+                     .name_sender = NameSender,
+                     .note_drawn_value = NoteDrawnValue,
+                     .note_set_value = EnterSetValue,
+                     .find_current_value = FindCurrentValue};
 }
 
-Handlers RouterHandlers(bool member) {
+hooks::Handlers RouterHandlers(bool member) {
   namespace server = router::server;
-  Handlers handlers = {};
-  handlers.identify = [](Login& login) {
-    login.routed = login.authenticated && server::AcceptProxyLogin(login.port);
+  hooks::Handlers handlers = {};
+  handlers.identify = [](hooks::Login& login) {
+    login.routed = login.authenticated && AcceptProxyLogin(login.port);
   };
   if (!member) {  // which refuses a router's login
     return handlers;
   }
   handlers.take_utility = [](Node* statement) {
     IfMarking<escapes::CheckUtility>(statement);
-    return server::BeforeUtility(statement);
+    return BeforeUtility(statement);
   };
-  handlers.before_replay = server::AwaitRoutedReads;
-  handlers.report = [](ErrorData* message) { server::OnLogMessage(message); };
+  handlers.before_replay = AwaitRoutedReads;
+  handlers.report = [](ErrorData* message) { OnLogMessage(message); };
   handlers.after_analysis = [](ParseState* state, Query* query) {
-    server::AfterAnalysis(query, state->p_sourcetext);
+    AfterAnalysis(query, state->p_sourcetext);
   };
-  handlers.before_plan = [](Query*&, const char* text) { server::BeforePlan(text); };
-  handlers.before_query = [](const QueryStart& start) {
-    server::BeforeQuery(start.query, start.writes);
+  handlers.before_plan = [](Query*&, const char* text) { BeforePlan(text); };
+  handlers.before_query = [](const hooks::QueryStart& start) {
+    BeforeQuery(start.query, start.writes);
     IfMarking<escapes::CheckQuery>(start.query->plannedstmt);
   };
-  handlers.after_utility = server::AfterUtility;
+  handlers.after_utility = AfterUtility;
   handlers.access_object = [](ObjectAccessType access, Oid, Oid object, int) {
     if (access == OAT_FUNCTION_EXECUTE) {
-      server::BeforeFunction(object);
+      BeforeFunction(object);
       IfMarking<escapes::CheckBuiltinFunction>(object);
     } else if (access == OAT_TRUNCATE) {
       IfMarking<escapes::CheckTableWrite>(object);
     }
   };
-  handlers.check_commit = [](const Commit&) {
-    server::BeforeCommit(TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
-                         g_fusion.has_changes() || g_sharding.has_changes());
+  handlers.check_commit = [](const hooks::Commit&) {
+    BeforeCommit(TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
+                 hooks::g_fusion.has_changes() || hooks::g_sharding.has_changes());
   };
   handlers.end_transaction = [](XactEvent event) {
-    server::NoteNotify(false);
-    server::EndTransaction(event);
+    NoteNotify(false);
+    EndTransaction(event);
   };
-  handlers.subtransaction = server::OnSubtransaction;
+  handlers.subtransaction = OnSubtransaction;
   handlers.watches_function = [](Oid function) {
-    server::NoteFunctionLookup(function);
-    return server::MarksCommits() && escapes::MayEscape(function);
+    NoteFunctionLookup(function);
+    return MarksCommits() && escapes::MayEscape(function);
   };
   SetMarkerHandlers(handlers);
   return handlers;
@@ -125,10 +123,10 @@ void AttachRouter(bool member) {
     WrapSessionFunctions();
     OfferInterface();
   }
-  Attach(Part::kRouter, RouterHandlers(member));
+  hooks::Attach(hooks::Part::kRouter, RouterHandlers(member));
 }
 
 }  // namespace
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::router::server
 
 PGQUORUM_MODULE(pgquorum::hooks::AttachRouter);

@@ -29,7 +29,7 @@ bool IsOfActivePortal(const PlannedStmt* statement) {
 }
 
 // Within a query string, only transaction control commits before the end.
-bool RequestGoesOn(const hooks::UtilityCall& call) {
+bool RequestGoesOn(const pg::UtilityCall& call) {
   const PlannedStmt& statement = *call.statement;
   if (!IsA(statement.utilityStmt, TransactionStmt)) {
     return false;
@@ -55,7 +55,7 @@ void NoteQueryRun(const QueryDesc* query) {
   }
 }
 
-void NoteUtilityEnd(const hooks::UtilityCall& call) {
+void NoteUtilityEnd(const pg::UtilityCall& call) {
   if (call.context != PROCESS_UTILITY_TOPLEVEL || call.completion == nullptr ||
       !IsOfActivePortal(call.statement)) {
     return;

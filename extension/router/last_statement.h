@@ -11,7 +11,7 @@ namespace pgquorum::router::server {
 
 // After each run of a query or utility statement, nested ones included.
 void NoteQueryRun(const QueryDesc* query);
-void NoteUtilityEnd(const hooks::UtilityCall& call);
+void NoteUtilityEnd(const pg::UtilityCall& call);
 // With each message to the router.
 void NoteMessageOfStatement(char type);
 

@@ -33,7 +33,7 @@ extern "C" {
 #include "pgcommon/shmem.h"
 #include "sqlstates.h"
 
-namespace pgquorum::hooks::cluster_settings {
+namespace pgquorum::settings::cluster_settings {
 namespace {
 
 constexpr const char* kSendBufferSize = "pgquorum.wal_sender_buffer_size";
@@ -304,4 +304,4 @@ void AuditLocalChange(AlterSystemStmt* statement) {
   (void)shmem::Call(request, &answer, sizeof(answer), &ignored);
 }
 
-}  // namespace pgquorum::hooks::cluster_settings
+}  // namespace pgquorum::settings::cluster_settings

@@ -6,7 +6,7 @@ extern "C" {
 struct AlterSystemStmt;
 }
 
-namespace pgquorum::hooks::cluster_settings {
+namespace pgquorum::settings::cluster_settings {
 
 // `name` is in lower case and has the prefix.
 void AlterSetting(AlterSystemStmt* statement, const char* name, bool top_level);
@@ -26,4 +26,4 @@ void AuditLocalChange(AlterSystemStmt* statement);
 // cluster.regions.NAME: the nodes of that region.
 void AlterRegion(AlterSystemStmt* statement, const char* region, bool top_level);
 
-}  // namespace pgquorum::hooks::cluster_settings
+}  // namespace pgquorum::settings::cluster_settings

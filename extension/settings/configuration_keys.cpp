@@ -8,7 +8,7 @@ extern "C" {
 #include <algorithm>
 #include <string_view>
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 namespace {
 
 using failover::SettingName;
@@ -169,4 +169,4 @@ List* ExpandKey(const SettingName& key, VariableSetStmt* set) {
                                 value == nullptr ? nullptr : ConvertedValue(key, value)));
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

@@ -9,7 +9,7 @@ extern "C" {
 
 #include "cluster/failover/setting_names.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 
 // What a key of the form kEndpoint sets besides its own setting.
 inline constexpr const char* kInterconnectPort = "pgquorum.fusion_port";
@@ -19,4 +19,4 @@ const char* ShowKey(const failover::SettingName& key);
 // The VariableSetStmts that `set` stands for; only the first can have a wrong value.
 List* ExpandKey(const failover::SettingName& key, VariableSetStmt* set);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

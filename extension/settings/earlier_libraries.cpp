@@ -4,7 +4,7 @@ extern "C" {
 #include "nodes/extensible.h"
 }
 
-namespace pgquorum::hooks::earlier_libraries {
+namespace pgquorum::settings::earlier_libraries {
 namespace {
 
 constexpr char kDisarmer[] = "pgquorum_disarmer";
@@ -48,11 +48,11 @@ Disarmer* MakeDisarmer(PlannedStmt* statement) {
 
 }  // namespace
 
-void Show(const UtilityCall& call) {
+void Show(const pg::UtilityCall& call) {
   if (call.next == standard_ProcessUtility) {
     return;
   }
-  UtilityCall shown = call;
+  pg::UtilityCall shown = call;
   shown.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
   // Harmless even if a library fails to pass read_only_tree on. Audits take the statement's text.
   VariableSetStmt* set = castNode(AlterSystemStmt, shown.statement->utilityStmt)->setstmt;
@@ -64,4 +64,4 @@ void Show(const UtilityCall& call) {
   shown.Run();
 }
 
-}  // namespace pgquorum::hooks::earlier_libraries
+}  // namespace pgquorum::settings::earlier_libraries

@@ -4,10 +4,10 @@
 
 #include "pgcommon/utility_call.h"
 
-namespace pgquorum::hooks::earlier_libraries {
+namespace pgquorum::settings::earlier_libraries {
 
 // Passes an ALTER SYSTEM that pgquorum has carried out through their hooks. The server does
 // nothing.
-void Show(const UtilityCall& call);
+void Show(const pg::UtilityCall& call);
 
-}  // namespace pgquorum::hooks::earlier_libraries
+}  // namespace pgquorum::settings::earlier_libraries

@@ -7,10 +7,10 @@
 #include "extension/settings/parameter_grants.h"
 #include "extension/settings/stale_entries.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 namespace {
 
-bool AlterSystem(UtilityCall& call) {
+bool AlterSystem(pg::UtilityCall& call) {
   const bool handled = managed_settings::Handle(call.statement->utilityStmt,
                                                 call.context == PROCESS_UTILITY_TOPLEVEL);
   if (!handled) {
@@ -25,25 +25,25 @@ bool AlterSystem(UtilityCall& call) {
 
 // Other statements may run between the start of a cursor and its rows, and list the mirrors again.
 void RefreshAtEachRun() {
-  Handlers handlers = {};
-  handlers.run_query = [](RunQuery next, QueryRun run) {
+  hooks::Handlers handlers = {};
+  handlers.run_query = [](hooks::RunQuery next, hooks::QueryRun run) {
     mirrors::Refresh(run.query->plannedstmt);
     next(run);
   };
-  Attach(Part::kSettings, handlers);
+  hooks::Attach(hooks::Part::kSettings, handlers);
 }
 
 }  // namespace
 
-Handlers SettingsHandlers() {
-  Handlers handlers = {};
+hooks::Handlers SettingsHandlers() {
+  hooks::Handlers handlers = {};
   handlers.report = setting_names::AmendReport;
   if (setting_names::FollowsExtension()) {
     handlers.open_database = setting_names::FollowExtension;
     handlers.admit = setting_names::FollowExtension;
     handlers.after_analysis = [](ParseState*, Query*) { setting_names::FollowExtension(); };
   }
-  handlers.before_query = [](const QueryStart& start) {
+  handlers.before_query = [](const hooks::QueryStart& start) {
     if (unlikely(mirrors::Refresh(start.query->plannedstmt))) {
       RefreshAtEachRun();
     }
@@ -53,7 +53,7 @@ Handlers SettingsHandlers() {
     parts =
         stale_entries::IsResetBy(statement->utilityStmt) ? NIL : setting_names::Expand(statement);
   };
-  handlers.rewrite_utility = [](UtilityCall& call) {
+  handlers.rewrite_utility = [](pg::UtilityCall& call) {
     // Parts name real settings, whatever is stored.
     if (!call.is_part && stale_entries::IsResetBy(call.statement->utilityStmt)) {
       stale_entries::AllowReset(call);
@@ -61,7 +61,7 @@ Handlers SettingsHandlers() {
       call.statement = parameter_grants::Translate(setting_names::Translate(call.statement));
     }
   };
-  handlers.before_utility = [](UtilityCall& call) {
+  handlers.before_utility = [](pg::UtilityCall& call) {
     return parameter_grants::IsEmpty(call.statement->utilityStmt) ||
            (!stale_entries::IsAllowed(call) && AlterSystem(call));
   };
@@ -69,15 +69,15 @@ Handlers SettingsHandlers() {
   return handlers;
 }
 
-Handlers SettingsUpgradeHandlers() {
-  Handlers handlers = {};
-  handlers.rewrite_utility = [](UtilityCall& call) {
+hooks::Handlers SettingsUpgradeHandlers() {
+  hooks::Handlers handlers = {};
+  handlers.rewrite_utility = [](pg::UtilityCall& call) {
     call.statement = parameter_grants::Translate(call.statement);
   };
-  handlers.before_utility = [](UtilityCall& call) {
+  handlers.before_utility = [](pg::UtilityCall& call) {
     return parameter_grants::IsEmpty(call.statement->utilityStmt);
   };
   return handlers;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

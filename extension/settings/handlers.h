@@ -3,10 +3,10 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 
-Handlers SettingsHandlers();
+hooks::Handlers SettingsHandlers();
 // Under pg_upgrade, which restores the grants that release 0.2.0 stored under short names.
-Handlers SettingsUpgradeHandlers();
+hooks::Handlers SettingsUpgradeHandlers();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

@@ -114,15 +114,15 @@ bool OnMember() {
 bool HandleParameter(AlterSystemStmt* statement, bool top_level) {
   VariableSetStmt* set = statement->setstmt;
   if (pg_strcasecmp(set->name, "synchronous_standby_names") == 0) {
-    hooks::cluster_settings::AlterPreferredStandbys(statement, top_level);
+    settings::cluster_settings::AlterPreferredStandbys(statement, top_level);
     return true;
   }
-  if (hooks::cluster_settings::IsSharedParameter(set->name)) {
-    return hooks::cluster_settings::AlterSharedParameter(statement, top_level);
+  if (settings::cluster_settings::IsSharedParameter(set->name)) {
+    return settings::cluster_settings::AlterSharedParameter(statement, top_level);
   }
   const char* value = set->kind == VAR_SET_VALUE ? ExtractSetVariableArgs(set) : nullptr;
   if (value != nullptr) {
-    if (hooks::mirrors::RealParameter(set->name) == nullptr) {
+    if (settings::mirrors::RealParameter(set->name) == nullptr) {
       pg::RefuseMisplacedName(set->name);
     }
     RefuseManaged(set->name);
@@ -157,26 +157,26 @@ bool Handle(Node* statement, bool top_level) {
     return false;
   }
   if (OnMember() && std::string_view(name).starts_with(failover::kRegionKeyPrefix)) {
-    hooks::cluster_settings::AlterRegion(alter, name + failover::kRegionKeyPrefix.size(),
-                                         top_level);
+    settings::cluster_settings::AlterRegion(alter, name + failover::kRegionKeyPrefix.size(),
+                                            top_level);
     return true;
   }
   // PostgreSQL 17 would store it as a custom parameter, which sets nothing.
   if (!OnMember() && alter->setstmt->kind == VAR_SET_VALUE &&
-      hooks::setting_names::IsClusterKey(name)) {
+      settings::setting_names::IsClusterKey(name)) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
                     errmsg("parameter \"%s\" is a setting of a cluster", name),
                     errdetail("This server is not a member of a cluster."),
                     errhint("Make it one with pgquorum node init.")));
   }
-  const hooks::setting_names::Target target = hooks::setting_names::Resolve(name);
+  const settings::setting_names::Target target = settings::setting_names::Resolve(name);
   if (target.parameter != nullptr) {
     return OnMember() && HandleParameter(alter, top_level);
   }
   if (target.cluster_setting != nullptr) {
-    hooks::cluster_settings::AlterSetting(alter, target.cluster_setting, top_level);
+    settings::cluster_settings::AlterSetting(alter, target.cluster_setting, top_level);
   } else if (target.fixed != nullptr) {
-    hooks::setting_names::CheckFixed(*target.fixed, alter->setstmt);
+    settings::setting_names::CheckFixed(*target.fixed, alter->setstmt);
   } else if (OnMember()) {
     ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT),
                     errmsg("unrecognized configuration parameter \"%s\"", name)));
@@ -191,7 +191,7 @@ void AfterStatement(Node* statement) {
     return;
   }
   auto* alter = castNode(AlterSystemStmt, statement);
-  hooks::cluster_settings::AuditLocalChange(alter);
+  settings::cluster_settings::AuditLocalChange(alter);
   if (alter->setstmt->kind == VAR_RESET_ALL) {
     ereport(NOTICE, (errmsg("only the settings of this node were reset"),
                      errhint("Reset those of the cluster by name. They have the source \"cluster\" "

@@ -24,7 +24,7 @@ extern "C" {
 #include "pgcommon/guc.h"
 #include "pgcommon/installed_version.h"
 
-namespace pgquorum::hooks::mirrors {
+namespace pgquorum::settings::mirrors {
 namespace {
 
 using failover::kSettingPrefix;
@@ -362,4 +362,4 @@ const char* RealParameter(const char* name) {
   return nullptr;
 }
 
-}  // namespace pgquorum::hooks::mirrors
+}  // namespace pgquorum::settings::mirrors

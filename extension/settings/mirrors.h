@@ -9,7 +9,7 @@ extern "C" {
 struct config_generic;
 }
 
-namespace pgquorum::hooks::mirrors {
+namespace pgquorum::settings::mirrors {
 
 // Of the names of this server's own settings. Also in a backend.
 void DefineForNode();
@@ -26,4 +26,4 @@ config_generic* RecordOf(const char* name);
 // The server's own spelling. Null for mirrors and placeholders too.
 const char* RealParameter(const char* name);
 
-}  // namespace pgquorum::hooks::mirrors
+}  // namespace pgquorum::settings::mirrors

@@ -28,7 +28,7 @@ extern "C" {
 #include "pgcommon/standby_limits.h"
 
 // An error here ends the postmaster, so no C++ object leaks.
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 namespace {
 
 using parameters::kLimits;
@@ -213,4 +213,4 @@ void PrepareParameters() {
   on_proc_exit(RestartAfterFailure, 0);
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

@@ -2,9 +2,9 @@
 // (docs/operate/configuration.md).
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 
 // In the postmaster, after boot::PrepareStart() and before anything is sized by the parameters.
 void PrepareParameters();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

@@ -11,7 +11,7 @@ extern "C" {
 #include "utils/formatting.h"
 }
 
-namespace pgquorum::hooks::parameter_grants {
+namespace pgquorum::settings::parameter_grants {
 namespace {
 
 using failover::SettingName;
@@ -101,4 +101,4 @@ bool IsEmpty(Node* statement) {
   return grant != nullptr && grant->objects == NIL;
 }
 
-}  // namespace pgquorum::hooks::parameter_grants
+}  // namespace pgquorum::settings::parameter_grants

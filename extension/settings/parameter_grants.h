@@ -8,7 +8,7 @@ extern "C" {
 #include "nodes/plannodes.h"
 }
 
-namespace pgquorum::hooks::parameter_grants {
+namespace pgquorum::settings::parameter_grants {
 
 // For such a statement, a copy that names the server's parameters. REVOKE also keeps the names as
 // they are spelled, under which release 0.2.0 stored privileges. GRANT leaves out, with a warning,
@@ -18,4 +18,4 @@ PlannedStmt* Translate(PlannedStmt* statement);
 // Whether Translate() has left nothing to grant.
 bool IsEmpty(Node* statement);
 
-}  // namespace pgquorum::hooks::parameter_grants
+}  // namespace pgquorum::settings::parameter_grants

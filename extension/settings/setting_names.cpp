@@ -25,7 +25,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/extension_presence.h"
 
-namespace pgquorum::hooks::setting_names {
+namespace pgquorum::settings::setting_names {
 namespace {
 
 using failover::kSettingPrefix;
@@ -333,4 +333,4 @@ void AmendReport(ErrorData* report) {
   SuggestName(*report);
 }
 
-}  // namespace pgquorum::hooks::setting_names
+}  // namespace pgquorum::settings::setting_names

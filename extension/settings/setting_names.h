@@ -12,7 +12,7 @@ extern "C" {
 #include "nodes/plannodes.h"
 }
 
-namespace pgquorum::hooks::setting_names {
+namespace pgquorum::settings::setting_names {
 
 // Sets two parameters: ours, and the one in its SettingName.
 inline constexpr std::string_view kParallelWorkers = "parallel_workers";
@@ -57,4 +57,4 @@ PlannedStmt* Translate(PlannedStmt* statement);
 // For emit_log_hook: suggests a name for an unknown one, and removes the values of secret settings.
 void AmendReport(ErrorData* report);
 
-}  // namespace pgquorum::hooks::setting_names
+}  // namespace pgquorum::settings::setting_names

@@ -28,7 +28,7 @@ extern "C" {
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::settings {
 
 namespace {
 
@@ -258,4 +258,4 @@ void InstallSettingOverrides() {
   InstallOverrides(std::make_index_sequence<kOverrides.size()>());
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::settings

@@ -25,7 +25,7 @@ extern "C" {
 #include "pgcommon/compat.h"
 #include "pgcommon/guard.h"
 
-namespace pgquorum::hooks::stale_entries {
+namespace pgquorum::settings::stale_entries {
 namespace {
 
 ProcessUtility_hook_type g_next = nullptr;
@@ -113,12 +113,12 @@ bool IsResetBy(Node* statement) {
              : IsInCatalog(set->name, castNode(AlterDatabaseSetStmt, statement)->dbname, nullptr);
 }
 
-void AllowReset(UtilityCall& call) {
+void AllowReset(pg::UtilityCall& call) {
   g_next = std::exchange(call.next, Reset);
 }
 
-bool IsAllowed(const UtilityCall& call) {
+bool IsAllowed(const pg::UtilityCall& call) {
   return call.next == Reset;
 }
 
-}  // namespace pgquorum::hooks::stale_entries
+}  // namespace pgquorum::settings::stale_entries

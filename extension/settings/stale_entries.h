@@ -5,13 +5,13 @@
 
 #include "pgcommon/utility_call.h"
 
-namespace pgquorum::hooks::stale_entries {
+namespace pgquorum::settings::stale_entries {
 
 // Whether the statement resets one. It is then neither to be expanded nor translated.
 bool IsResetBy(Node* statement);
 
 // Makes the server accept such a statement, with its rules for custom parameters.
-void AllowReset(UtilityCall& call);
-bool IsAllowed(const UtilityCall& call);
+void AllowReset(pg::UtilityCall& call);
+bool IsAllowed(const pg::UtilityCall& call);
 
-}  // namespace pgquorum::hooks::stale_entries
+}  // namespace pgquorum::settings::stale_entries

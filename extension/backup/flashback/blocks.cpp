@@ -23,7 +23,7 @@ extern "C" {
 
 #include "pgcommon/compat_storage.h"
 
-namespace pgquorum::blocks {
+namespace pgquorum::flashback::blocks {
 namespace {
 
 constexpr long kReplayPollMs = 10;
@@ -193,28 +193,29 @@ void LogImage(Oid oid, BlockNumber block) {
 }
 
 }  // namespace
-}  // namespace pgquorum::blocks
+}  // namespace pgquorum::flashback::blocks
 
 PGQUORUM_FUNCTION(pgquorum_damaged_blocks) {
-  pgquorum::blocks::ListDamaged(fcinfo);
+  pgquorum::flashback::blocks::ListDamaged(fcinfo);
   return 0;
 }
 
 PGQUORUM_FUNCTION(pgquorum_lock_block) {
-  return pgquorum::blocks::Lock(fcinfo);
+  return pgquorum::flashback::blocks::Lock(fcinfo);
 }
 
 PGQUORUM_FUNCTION(pgquorum_read_block) {
-  return pgquorum::blocks::Read(fcinfo);
+  return pgquorum::flashback::blocks::Read(fcinfo);
 }
 
 PGQUORUM_FUNCTION(pgquorum_write_block) {
-  pgquorum::blocks::Write(PG_GETARG_OID(0), static_cast<BlockNumber>(PG_GETARG_INT64(1)),
-                          PG_GETARG_BYTEA_PP(2), PG_GETARG_LSN(3));
+  pgquorum::flashback::blocks::Write(PG_GETARG_OID(0), static_cast<BlockNumber>(PG_GETARG_INT64(1)),
+                                     PG_GETARG_BYTEA_PP(2), PG_GETARG_LSN(3));
   return 0;
 }
 
 PGQUORUM_FUNCTION(pgquorum_log_block) {
-  pgquorum::blocks::LogImage(PG_GETARG_OID(0), static_cast<BlockNumber>(PG_GETARG_INT64(1)));
+  pgquorum::flashback::blocks::LogImage(PG_GETARG_OID(0),
+                                        static_cast<BlockNumber>(PG_GETARG_INT64(1)));
   return 0;
 }

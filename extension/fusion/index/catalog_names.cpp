@@ -20,7 +20,7 @@ extern "C" {
 namespace pgquorum::fusion::server {
 namespace {
 
-constexpr std::array<hooks::Replacement, 4> kDefinitionFunctions = {
+constexpr std::array<pg::Replacement, 4> kDefinitionFunctions = {
     {{F_PG_GET_INDEXDEF_OID, "pg_get_indexdef"},
      {F_PG_GET_INDEXDEF_OID_INT4_BOOL, "pg_get_indexdef"},
      {F_PG_GET_CONSTRAINTDEF_OID, "pg_get_constraintdef"},
@@ -61,7 +61,7 @@ void TranslateOperands(OpExpr* comparison, const QueryLevel* level) {
   }
   foreach (cell, comparison->args) {
     const Oid function = IsMethodColumn(lfirst(cell), level)
-                             ? hooks::FindInternalFunction("builtin_index_method", 1)
+                             ? pg::FindInternalFunction("builtin_index_method", 1)
                              : InvalidOid;
     if (OidIsValid(function)) {
       lfirst(cell) = makeFuncExpr(function, OIDOID, lappend(NIL, lfirst(cell)), InvalidOid,
@@ -78,7 +78,7 @@ bool TranslateMethods(Node* node, void* level) {
     QueryLevel inner = {castNode(Query, node), static_cast<QueryLevel*>(level)};
     return query_tree_walker(inner.query, compat::Walker(TranslateMethods), &inner, 0);
   }
-  hooks::CallInternalFunction(node, kDefinitionFunctions);
+  pg::CallInternalFunction(node, kDefinitionFunctions);
   if (IsA(node, OpExpr) && (castNode(OpExpr, node)->opfuncid == F_OIDEQ ||
                             castNode(OpExpr, node)->opfuncid == F_OIDNE)) {
     TranslateOperands(castNode(OpExpr, node), static_cast<QueryLevel*>(level));

@@ -253,7 +253,7 @@ GlobalLock& HeldLock(FunctionCallInfo fcinfo, LockMode mode) {
 
 // Without the extension in this database, none.
 Oid ReplacementFor(Oid result, int arguments) {
-  return hooks::FindInternalFunction(
+  return pg::FindInternalFunction(
       result == VOIDOID ? "fusion_advisory_void" : "fusion_advisory_bool", arguments + 1);
 }
 

@@ -65,7 +65,7 @@ int64_t TakeFrom(SequenceRange& range) {
 // A session's values never go back, although a routed one comes from other instances. If it is past
 // the range it gets single values, and a new range only for many: each one dropped leaves a gap.
 Result<int64_t> Draw(Engine& engine, Oid sequence) {
-  const std::optional<int64_t> last = standby_sequences::LastValueOfSession(sequence);
+  const std::optional<int64_t> last = member::standby_sequences::LastValueOfSession(sequence);
   // After a promotion, this instance is the one that announces.
   const CatalogShared& catalog = Member().service.catalog;
   const uint64_t announced = std::max(catalog.announced.load(), catalog.commits.load());
@@ -135,14 +135,14 @@ int64_t DrawOnInstance(Oid sequence) {
 
 Datum SetSequenceValue(PGFunction next, FunctionCallInfo fcinfo) {
   const Oid sequence = PG_GETARG_OID(0);
-  if (!WritesOnStandby() || !standby_sequences::IsServedByPrimary(sequence)) {
+  if (!WritesOnStandby() || !member::standby_sequences::IsServedByPrimary(sequence)) {
     const Datum result = next(fcinfo);
     if (get_rel_persistence(sequence) != RELPERSISTENCE_TEMP) {
       VoidSequenceRanges();
     }
     return result;
   }
-  standby_sequences::RequirePrivilege(sequence, ACL_UPDATE);
+  member::standby_sequences::RequirePrivilege(sequence, ACL_UPDATE);
   PreventCommandIfParallelMode("setval()");
   if (guc::replication_databases[0] != '\0' && pg::MayBeSpread(sequence)) {
     RaiseNeedsPrimary("set a sequence of several sites");
@@ -153,7 +153,7 @@ Datum SetSequenceValue(PGFunction next, FunctionCallInfo fcinfo) {
   CallUntilServed(sequence,
                   [&] { return SetValueAtPrimary(MyDatabaseId, sequence, value, called); });
   if (called) {
-    standby_sequences::NoteSetValue(sequence, value);
+    member::standby_sequences::NoteSetValue(sequence, value);
   }
   return Int64GetDatum(value);
 }
@@ -161,7 +161,7 @@ Datum SetSequenceValue(PGFunction next, FunctionCallInfo fcinfo) {
 }  // namespace
 
 void WrapSequencesOfInstance() {
-  standby_sequences::AddSource({WritesOnStandby, DrawOnInstance});
+  member::standby_sequences::AddSource({WritesOnStandby, DrawOnInstance});
   hooks::AroundBuiltin<hooks::Layer::kFusion, F_SETVAL_REGCLASS_INT8, SetSequenceValue>();
   hooks::AroundBuiltin<hooks::Layer::kFusion, F_SETVAL_REGCLASS_INT8_BOOL, SetSequenceValue>();
 }

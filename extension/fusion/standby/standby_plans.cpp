@@ -19,7 +19,7 @@ void AddArbitration(Query* query) {
   WithCheckOption* check = makeNode(WithCheckOption);
   check->kind = WCO_RLS_INSERT_CHECK;
   check->relname = psprintf("%u", tag);
-  check->qual = standby_sequences::InternalCall("fusion_arbitrate", BOOLOID, tag);
+  check->qual = member::standby_sequences::InternalCall("fusion_arbitrate", BOOLOID, tag);
   if (check->qual != nullptr) {
     query->withCheckOptions = lappend(query->withCheckOptions, check);
   }
@@ -43,7 +43,7 @@ Node* RewriteWrites(Node* node, void* context) {
 }  // namespace
 
 Query* RewriteForStandby(Query* query) {
-  query = standby_sequences::RewriteIdentities(query);
+  query = member::standby_sequences::RewriteIdentities(query);
   return query->commandType == CMD_SELECT && !query->hasModifyingCTE
              ? query
              : castNode(Query, RewriteWrites(reinterpret_cast<Node*>(query), nullptr));

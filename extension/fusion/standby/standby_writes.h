@@ -20,7 +20,7 @@ namespace pgquorum::fusion::server {
 bool WritesOnStandby();
 // SQLSTATE 25006, "cannot ACTION on a standby instance".
 [[noreturn]] void RaiseNeedsPrimary(const char* action);
-using hooks::UserMayWrite;
+using member::UserMayWrite;
 
 // Whether the read-only flag is to be lifted. Each raises for what only the primary can do.
 bool MayRunOnStandby(const PlannedStmt* plan);

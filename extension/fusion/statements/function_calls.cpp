@@ -10,7 +10,7 @@ extern "C" {
 #include "extension/fusion/statements/relation_files.h"
 #include "extension/fusion/statements/relation_sizes.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 namespace {
 
 PGFunction g_reader = nullptr;  // from DivertFileReader() to the call that follows it
@@ -27,7 +27,7 @@ bool FunctionIs(Oid function, bool (*predicate)(HeapTuple)) {
 
 bool IsHooked(HeapTuple function) {
   return relation_files::IsReader(function) || relation_sizes::MayCall(function) ||
-         fusion::server::MayTakeAdvisoryLock(function);
+         MayTakeAdvisoryLock(function);
 }
 
 Datum CallReader(FunctionCallInfo fcinfo) {
@@ -50,4 +50,4 @@ void DivertFileReader(FmgrInfo* function) {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

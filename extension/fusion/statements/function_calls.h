@@ -3,9 +3,9 @@
 
 #include "pgcommon/pg.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 
 bool WatchesFunction(Oid function);
 void DivertFileReader(FmgrInfo* function);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

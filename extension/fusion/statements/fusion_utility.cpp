@@ -24,7 +24,7 @@ extern "C" {
 
 #include "pgcommon/guard.h"
 
-namespace pgquorum::hooks::fusion_utility {
+namespace pgquorum::fusion::server::fusion_utility {
 
 namespace {
 
@@ -36,74 +36,72 @@ bool ImportsSnapshot(Node* node) {
   return set->kind == VAR_SET_MULTI && strcmp(set->name, "TRANSACTION SNAPSHOT") == 0;
 }
 
-void RebuildIndexes(RunUtility next, const UtilityCall& c) {
+void RebuildIndexes(hooks::RunUtility next, const pg::UtilityCall& c) {
   auto run = [&] { next(c); };
-  fusion::server::WithBuiltinMethodNames([](void* p) { (*static_cast<decltype(run)*>(p))(); },
-                                         &run);
+  WithBuiltinMethodNames([](void* p) { (*static_cast<decltype(run)*>(p))(); }, &run);
 }
 
-void RefreshView(RunUtility next, const UtilityCall& c) {
-  bool before = fusion::server::SetRefreshing(true);
+void RefreshView(hooks::RunUtility next, const pg::UtilityCall& c) {
+  bool before = SetRefreshing(true);
   PG_TRY();
   { next(c); }
   PG_FINALLY();
-  { fusion::server::SetRefreshing(before); }
+  { SetRefreshing(before); }
   PG_END_TRY();
 }
 
-void RunStatement(RunUtility next, UtilityCall call) {
+void RunStatement(hooks::RunUtility next, pg::UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, CreatedbStmt)) {
-    fusion::server::NoteTemplate(castNode(CreatedbStmt, node));
+    NoteTemplate(castNode(CreatedbStmt, node));
   } else if (IsA(node, RuleStmt)) {
-    fusion::server::RefuseConversionToView(castNode(RuleStmt, node));
+    RefuseConversionToView(castNode(RuleStmt, node));
   }
-  call.statement = fusion::server::PassingAsHeap(fusion::server::SayBtree(call.statement));
-  fusion::server::ShowIndexesAsBtree(node);
-  if (fusion::server::RebuildsIndexes(node)) {
+  call.statement = PassingAsHeap(SayBtree(call.statement));
+  ShowIndexesAsBtree(node);
+  if (RebuildsIndexes(node)) {
     RebuildIndexes(next, call);
-  } else if (fusion::server::RefreshesBesideReaders(node)) {
+  } else if (RefreshesBesideReaders(node)) {
     RefreshView(next, call);
   } else {
     next(call);
   }
-  fusion::server::RefusePublishedFusionTables(node);
-  fusion::server::WarnOfIgnoredParameters(node);
+  RefusePublishedFusionTables(node);
+  WarnOfIgnoredParameters(node);
   if (IsA(node, CopyStmt)) {
     // Nobody counts where there is no completion.
-    fusion::server::NoteCopiedRows(castNode(CopyStmt, node),
-                                   call.completion != nullptr ? call.completion->nprocessed : 1);
+    NoteCopiedRows(castNode(CopyStmt, node),
+                   call.completion != nullptr ? call.completion->nprocessed : 1);
   }
 }
 
 // What PostgreSQL refuses during recovery, and an instance does in its own way.
-bool RunInPlaceOfServer(const UtilityCall& call) {
+bool RunInPlaceOfServer(const pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, NotifyStmt)) {
     const NotifyStmt* notify = castNode(NotifyStmt, node);
-    fusion::server::NotifyOnStandby(notify->conditionname,
-                                    notify->payload != nullptr ? notify->payload : "");
+    NotifyOnStandby(notify->conditionname, notify->payload != nullptr ? notify->payload : "");
     return true;
   }
   if (IsA(node, LockStmt) && castNode(LockStmt, node)->mode > RowExclusiveLock) {
     RequireTransactionBlock(call.context == PROCESS_UTILITY_TOPLEVEL, "LOCK TABLE");
-    fusion::server::LockOnStandby(castNode(LockStmt, node));
+    LockOnStandby(castNode(LockStmt, node));
     return true;
   }
   return false;
 }
 
 // With the flag off, PostgreSQL would skip its checks of what a standby cannot do.
-void RunOnStandby(RunUtility next, UtilityCall call) {
-  if (fusion::server::UserMayWrite() && !IsInParallelMode() && RunInPlaceOfServer(call)) {
+void RunOnStandby(hooks::RunUtility next, pg::UtilityCall call) {
+  if (UserMayWrite() && !IsInParallelMode() && RunInPlaceOfServer(call)) {
     return;
   }
   const bool before = XactReadOnly;
-  XactReadOnly = !fusion::server::MayRunUtilityOnStandby(call.statement->utilityStmt);
+  XactReadOnly = !MayRunUtilityOnStandby(call.statement->utilityStmt);
   const bool changed = XactReadOnly != before;
   const auto run = [&] {
-    if (!XactReadOnly && fusion::server::CopyDrawsFromSequence(call.statement->utilityStmt)) {
-      call.next = fusion::server::RunCopyWithSequences;
+    if (!XactReadOnly && CopyDrawsFromSequence(call.statement->utilityStmt)) {
+      call.next = RunCopyWithSequences;
     }
     RunStatement(next, call);
   };
@@ -112,34 +110,34 @@ void RunOnStandby(RunUtility next, UtilityCall call) {
 
 }  // namespace
 
-void Before(const UtilityCall& call) {
-  if (IsA(call.statement->utilityStmt, ListenStmt) && fusion::server::Memory() != nullptr) {
-    fusion::server::RegisterListener();
+void Before(const pg::UtilityCall& call) {
+  if (IsA(call.statement->utilityStmt, ListenStmt) && Memory() != nullptr) {
+    RegisterListener();
   }
   if (ImportsSnapshot(call.statement->utilityStmt)) {
-    fusion::server::NoteImportedSnapshot();
+    NoteImportedSnapshot();
   } else if (ActiveSnapshotSet()) {
-    fusion::server::NoteSnapshot(GetActiveSnapshot());
+    NoteSnapshot(GetActiveSnapshot());
   }
 }
 
-void Run(RunUtility next, UtilityCall call) {
+void Run(hooks::RunUtility next, pg::UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (IsA(node, TransactionStmt)) {
     next(call);
-  } else if (fusion::server::WritesOnStandby()) {
+  } else if (WritesOnStandby()) {
     RunOnStandby(next, call);
-  } else if (fusion::server::MayChangeCatalogs(node)) {
+  } else if (MayChangeCatalogs(node)) {
     if (IsA(node, LockStmt)) {
       RequireTransactionBlock(call.context == PROCESS_UTILITY_TOPLEVEL, "LOCK TABLE");
     }
-    fusion::server::TakeExclusiveLocks(node);
-    fusion::server::EnterCatalogStatement(node);
-    pg::Finally([&] { RunStatement(next, call); }, [] { fusion::server::LeaveCatalogStatement(); });
-    fusion::server::FenceLockedTables(!IsA(node, LockStmt) || !castNode(LockStmt, node)->nowait);
+    TakeExclusiveLocks(node);
+    EnterCatalogStatement(node);
+    pg::Finally([&] { RunStatement(next, call); }, [] { LeaveCatalogStatement(); });
+    FenceLockedTables(!IsA(node, LockStmt) || !castNode(LockStmt, node)->nowait);
   } else {
     RunStatement(next, call);
   }
 }
 
-}  // namespace pgquorum::hooks::fusion_utility
+}  // namespace pgquorum::fusion::server::fusion_utility

@@ -3,12 +3,12 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks::fusion_utility {
+namespace pgquorum::fusion::server::fusion_utility {
 
 // Called before any other capability reads a table for the statement.
-void Before(const UtilityCall& call);
+void Before(const pg::UtilityCall& call);
 
 // Executes the statement.
-void Run(RunUtility next, UtilityCall call);
+void Run(hooks::RunUtility next, pg::UtilityCall call);
 
-}  // namespace pgquorum::hooks::fusion_utility
+}  // namespace pgquorum::fusion::server::fusion_utility

@@ -50,66 +50,64 @@ extern "C" {
 #include "extension/hooks/interfaces.h"
 #include "extension/modules/entry.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 namespace {
 
-namespace server = fusion::server;
-
 void RewriteForFusion(Query*& query, const char* /*text*/) {
-  if (server::IsStandbyTransaction()) {
-    query = server::RewriteForStandby(query);
+  if (IsStandbyTransaction()) {
+    query = RewriteForStandby(query);
   }
-  server::RedirectAdvisoryLocks(query);
+  RedirectAdvisoryLocks(query);
   relation_sizes::ReplaceCalls(query);
-  server::ShowBuiltinIndexMethods(query);
+  ShowBuiltinIndexMethods(query);
 }
 
-void NumberSnapshot(const QueryStart& start) {
+void NumberSnapshot(const hooks::QueryStart& start) {
   if (start.runs) {
-    server::NoteSnapshot(start.query->snapshot);
+    NoteSnapshot(start.query->snapshot);
   }
-  server::ShowComparedIndexes(start.query->plannedstmt);
+  ShowComparedIndexes(start.query->plannedstmt);
 }
 
-void StartOnStandby(StartQuery next, QueryDesc* query, int flags) {
-  if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || !Writes(query) || !server::WritesOnStandby()) {
+void StartOnStandby(hooks::StartQuery next, QueryDesc* query, int flags) {
+  if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || !hooks::Writes(query) || !WritesOnStandby()) {
     next(query, flags);
     return;
   }
   const bool before = XactReadOnly;
-  XactReadOnly = !server::MayRunOnStandby(query->plannedstmt);
+  XactReadOnly = !MayRunOnStandby(query->plannedstmt);
   pg::Finally([&] { next(query, flags); }, [&] { XactReadOnly = before; });
-  server::NoteStandbyStatement(query);
+  NoteStandbyStatement(query);
 }
 
-void AdaptPlanState(const QueryStart& start) {
-  if (server::Memory() == nullptr) {
+void AdaptPlanState(const hooks::QueryStart& start) {
+  if (Memory() == nullptr) {
     return;
   }
-  server::NoteSnapshot(start.query->snapshot);  // distributed tables may have advanced it
-  server::StopReadingAhead(start.query->planstate, nullptr);
+  NoteSnapshot(start.query->snapshot);  // distributed tables may have advanced it
+  StopReadingAhead(start.query->planstate, nullptr);
   if (start.query->operation == CMD_INSERT || start.query->plannedstmt->hasModifyingCTE) {
-    server::PrepareConflictChecks(start.query);
+    PrepareConflictChecks(start.query);
   }
 }
 
 // An instance numbers no snapshot while it joins, or a catalog change is committing. Each parallel
 // worker would then take a number of its own.
 bool LacksCommitNumber(const QueryDesc* query) {
-  return server::IsInstance() && compat::SnapshotNumber(query->snapshot) == 0 &&
-         server::MayUseHere() && server::Memory()->state.load() <= server::OpenState::kOpen;
+  return IsInstance() && compat::SnapshotNumber(query->snapshot) == 0 && MayUseHere() &&
+         Memory()->state.load() <= OpenState::kOpen;
 }
 
 // A parallel worker does not know which changes are this transaction's own. A query that is
 // executed again is run without workers: which of the two says so depends on the minor version.
-void RunWithWorkers(RunQuery next, QueryRun run) {
+void RunWithWorkers(hooks::RunQuery next, hooks::QueryRun run) {
   int settings_level = 0;
   if (run.query->plannedstmt->parallelModeNeeded) {
-    if (server::HasChanges() || LacksCommitNumber(run.query)) {
+    if (HasChanges() || LacksCommitNumber(run.query)) {
       run.once = false;
       run.query->already_executed = true;
     } else if (!compat::kServerMaintainsSnapshotNumber) {
-      settings_level = server::OfferNumberToWorkers(run.query->snapshot);
+      settings_level = OfferNumberToWorkers(run.query->snapshot);
     }
   }
   next(run);
@@ -121,117 +119,117 @@ void RunWithWorkers(RunQuery next, QueryRun run) {
 void FollowObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
   const bool relation = catalog == RelationRelationId && part == 0;
   if (access == OAT_FUNCTION_EXECUTE) {
-    server::RefuseLocalAdvisoryLock(object);
+    RefuseLocalAdvisoryLock(object);
   } else if (access == OAT_POST_CREATE && relation) {
-    server::AdoptIndex(object);
-    server::TableMade(object);
+    AdoptIndex(object);
+    TableMade(object);
   } else if (access == OAT_POST_ALTER && relation) {
-    server::TableAltered(object);
+    TableAltered(object);
   } else if (access == OAT_DROP && relation) {
-    server::NoteDroppedRelation(object);
-    server::RelationDropped(object);
+    NoteDroppedRelation(object);
+    RelationDropped(object);
   } else if (access == OAT_POST_ALTER && catalog == InheritsRelationId) {
-    server::NoteMaybePublished(object);
+    NoteMaybePublished(object);
   } else if (access == OAT_POST_CREATE && catalog == DatabaseRelationId) {
-    server::CopyTemplate(object);
+    CopyTemplate(object);
   } else if (access == OAT_DROP && catalog == DatabaseRelationId) {
-    server::DatabaseDropped(object);
+    DatabaseDropped(object);
   }
 }
 
-void PrepareFusionCommit(Commit& commit) {
+void PrepareFusionCommit(hooks::Commit& commit) {
   if (commit.prepares) {
-    server::FenceBeforePrepare();
-  } else if (server::AnnounceCatalogChange()) {
+    FenceBeforePrepare();
+  } else if (AnnounceCatalogChange()) {
     commit.needs_quorum = true;
   }
-  if (server::HasChanges()) {
+  if (HasChanges()) {
     // The rows of a standby instance depend on nothing of this server's WAL.
-    commit.needs_gate |= !server::IsStandbyTransaction();
+    commit.needs_gate |= !IsStandbyTransaction();
     commit.needs_quorum |= TransactionIdIsValid(GetTopTransactionIdIfAny());
   }
 }
 
-void SetTransactionHandlers(Handlers& handlers) {
-  handlers.check_commit = [](const Commit& commit) {
-    server::RefusePartialCommit();
+void SetTransactionHandlers(hooks::Handlers& handlers) {
+  handlers.check_commit = [](const hooks::Commit& commit) {
+    RefusePartialCommit();
     RefuseSwappedFiles();
     if (commit.prepares) {
-      server::RefuseToPrepareNotifications();
+      RefuseToPrepareNotifications();
     } else {
-      server::PrepareNotifications();
+      PrepareNotifications();
     }
-    server::RequireTableLocks();
+    RequireTableLocks();
   };
   handlers.prepare_commit = PrepareFusionCommit;
-  handlers.decide_commit = [](const Commit& commit) {
+  handlers.decide_commit = [](const hooks::Commit& commit) {
     if (commit.prepares) {
-      server::BeforePrepare();
+      BeforePrepare();
     } else {
-      server::BeforeCommit();
+      BeforeCommit();
     }
-    server::AwaitOutcomeOfNotifier();
+    AwaitOutcomeOfNotifier();
   };
   // A parallel worker never commits by itself, but it has announced what it reads.
   handlers.end_transaction = [](XactEvent event) {
     const bool aborts = event == XACT_EVENT_ABORT || event == XACT_EVENT_PARALLEL_ABORT;
     if (aborts) {
-      server::AfterAbort();
+      AfterAbort();
     } else {
-      server::AfterCommit();
+      AfterCommit();
     }
-    server::ReleaseTableLocks(InvalidSubTransactionId);
+    ReleaseTableLocks(InvalidSubTransactionId);
     if (aborts) {
-      server::ForgetNotifications(InvalidSubTransactionId);
+      ForgetNotifications(InvalidSubTransactionId);
     }
   };
   handlers.subtransaction = [](SubXactEvent event) {
     if (event == SUBXACT_EVENT_COMMIT_SUB || event == SUBXACT_EVENT_ABORT_SUB) {
-      server::EndSubtransaction(event == SUBXACT_EVENT_COMMIT_SUB);
+      EndSubtransaction(event == SUBXACT_EVENT_COMMIT_SUB);
     }
     if (event == SUBXACT_EVENT_ABORT_SUB) {
-      server::ReleaseTableLocks(GetCurrentSubTransactionId());
-      server::ForgetNotifications(GetCurrentSubTransactionId());
+      ReleaseTableLocks(GetCurrentSubTransactionId());
+      ForgetNotifications(GetCurrentSubTransactionId());
     }
   };
-  g_fusion.has_changes = server::HasChanges;
+  hooks::g_fusion.has_changes = HasChanges;
 }
 
 // Only with storage can a query read or write a fusion table.
-void SetStorageHandlers(Handlers& handlers) {
-  handlers.request_memory = [] { RequestAddinShmemSpace(server::MemoryBytes()); };
-  handlers.create_memory = server::CreateMemory;
+void SetStorageHandlers(hooks::Handlers& handlers) {
+  handlers.request_memory = [] { RequestAddinShmemSpace(MemoryBytes()); };
+  handlers.create_memory = CreateMemory;
   handlers.before_query = NumberSnapshot;
   handlers.start_query = StartOnStandby;
   handlers.after_query_start = AdaptPlanState;
   handlers.run_query = RunWithWorkers;
   // Before the AFTER triggers: whether rows of fusion tables and others may meet.
-  handlers.finish_query = [](FinishQuery next, QueryDesc* query) {
-    server::NoteWrittenRows(query);
+  handlers.finish_query = [](hooks::FinishQuery next, QueryDesc* query) {
+    NoteWrittenRows(query);
     next(query);
   };
   handlers.after_decode = WarnOfNewSlot;
-  handlers.writes_on_standby = server::WritesOnStandby;
-  g_fusion.is_open_instance = [] {
-    return server::IsInstance() && server::Memory()->state.load() == server::OpenState::kOpen;
+  handlers.writes_on_standby = WritesOnStandby;
+  hooks::g_fusion.is_open_instance = [] {
+    return IsInstance() && Memory()->state.load() == OpenState::kOpen;
   };
-  handlers.discard_sequences = server::ForgetDrawnValues;
-  handlers.before_replay = server::FilterReplayedLocks;
-  g_fusion.register_listener = server::RegisterListener;
+  handlers.discard_sequences = ForgetDrawnValues;
+  handlers.before_replay = FilterReplayedLocks;
+  hooks::g_fusion.register_listener = RegisterListener;
 }
 
-Handlers FusionHandlers() {
-  Handlers handlers = {};
+hooks::Handlers FusionHandlers() {
+  hooks::Handlers handlers = {};
   // A standby learns of fusion tables by WAL alone, and may be promoted.
   handlers.run_utility = fusion_utility::Run;
   // Without the setting, the catalogs may still hold fusion tables, which need their guards.
-  if (!server::Configured() && !server::HasHadStorage()) {
+  if (!Configured() && !HasHadStorage()) {
     return handlers;
   }
   handlers.before_plan = RewriteForFusion;
-  handlers.plan = server::PlanWithParallelHint;
-  handlers.describe_relation = DescribeFusionTable;
-  handlers.before_utility = [](UtilityCall& call) {
+  handlers.plan = PlanWithParallelHint;
+  handlers.describe_relation = hooks::DescribeFusionTable;
+  handlers.before_utility = [](pg::UtilityCall& call) {
     fusion_utility::Before(call);
     return false;
   };
@@ -239,22 +237,22 @@ Handlers FusionHandlers() {
   handlers.watches_function = WatchesFunction;
   handlers.before_function = DivertFileReader;
   SetTransactionHandlers(handlers);
-  if (server::Configured()) {
+  if (Configured()) {
     SetStorageHandlers(handlers);
   }
   return handlers;
 }
 
 void AttachFusion(bool member) {
-  Attach(Part::kFusion, FusionHandlers());
-  if (member && server::Configured()) {
-    server::WrapSequencesOfInstance();
-    server::WrapNotifyOfInstance();
-    server::WrapHeapVacuumOfInstance();
+  hooks::Attach(hooks::Part::kFusion, FusionHandlers());
+  if (member && Configured()) {
+    WrapSequencesOfInstance();
+    WrapNotifyOfInstance();
+    WrapHeapVacuumOfInstance();
   }
 }
 
 }  // namespace
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server
 
 PGQUORUM_MODULE(pgquorum::hooks::AttachFusion);

@@ -20,7 +20,7 @@ extern "C" {
 
 #include "extension/fusion/index/index_methods.h"
 
-namespace pgquorum::hooks::relation_files {
+namespace pgquorum::fusion::server::relation_files {
 namespace {
 
 constexpr std::array<std::string_view, 8> kModules = {
@@ -77,7 +77,7 @@ void RefuseFusionArgument(FunctionCallInfo fcinfo) {
     return;
   }
   const bool table = method == get_am_oid("fusion", true);
-  if (table || fusion::server::FindFusionMethod(method) != nullptr) {
+  if (table || FindFusionMethod(method) != nullptr) {
     ereport(ERROR,
             (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
              errmsg("function %s cannot be used on fusion %s \"%s\"",
@@ -89,4 +89,4 @@ void RefuseFusionArgument(FunctionCallInfo fcinfo) {
   }
 }
 
-}  // namespace pgquorum::hooks::relation_files
+}  // namespace pgquorum::fusion::server::relation_files

@@ -7,7 +7,7 @@ extern "C" {
 #include "access/htup.h"
 }
 
-namespace pgquorum::hooks::relation_files {
+namespace pgquorum::fusion::server::relation_files {
 
 // Whether this row of pg_proc is a function of such a module whose first argument is a relation.
 bool IsReader(HeapTuple function);
@@ -15,4 +15,4 @@ bool IsReader(HeapTuple function);
 // Before such a function runs. Raises if it was given a fusion table or index.
 void RefuseFusionArgument(FunctionCallInfo fcinfo);
 
-}  // namespace pgquorum::hooks::relation_files
+}  // namespace pgquorum::fusion::server::relation_files

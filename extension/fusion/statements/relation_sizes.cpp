@@ -15,11 +15,11 @@ extern "C" {
 
 #include "pgcommon/internal_function.h"
 
-namespace pgquorum::hooks::relation_sizes {
+namespace pgquorum::fusion::server::relation_sizes {
 namespace {
 
 // pg_relation_size(regclass) is a SQL function that calls the first.
-constexpr std::array<Replacement, 8> kFunctions = {
+constexpr std::array<pg::Replacement, 8> kFunctions = {
     {{F_PG_RELATION_SIZE_REGCLASS_TEXT, "pg_relation_size"},
      {F_PG_TABLE_SIZE, "pg_table_size"},
      {F_PG_INDEXES_SIZE, "pg_indexes_size"},
@@ -30,7 +30,7 @@ constexpr std::array<Replacement, 8> kFunctions = {
      {F_BRIN_DESUMMARIZE_RANGE, "brin_desummarize_range"}}};
 
 // `body` is a function's source or its stored parse tree.
-bool Mentions(const char* body, const Replacement& function) {
+bool Mentions(const char* body, const pg::Replacement& function) {
   std::array<char, 32> node = {};
   snprintf(node.data(), node.size(), ":funcid %u ", function.oid);
   return strcasestr(body, function.name) != nullptr || strstr(body, node.data()) != nullptr;
@@ -39,7 +39,7 @@ bool Mentions(const char* body, const Replacement& function) {
 }  // namespace
 
 void ReplaceCalls(Query* query) {
-  CallInternalFunctions(query, kFunctions);
+  pg::CallInternalFunctions(query, kFunctions);
 }
 
 bool MayCall(HeapTuple function) {
@@ -53,9 +53,9 @@ bool MayCall(HeapTuple function) {
   }
   char* body = TextDatumGetCString(stored);
   const bool found = std::any_of(kFunctions.begin(), kFunctions.end(),
-                                 [&](const Replacement& size) { return Mentions(body, size); });
+                                 [&](const pg::Replacement& size) { return Mentions(body, size); });
   pfree(body);
   return found;
 }
 
-}  // namespace pgquorum::hooks::relation_sizes
+}  // namespace pgquorum::fusion::server::relation_sizes

@@ -10,7 +10,7 @@ extern "C" {
 #include "nodes/parsenodes.h"
 }
 
-namespace pgquorum::hooks::relation_sizes {
+namespace pgquorum::fusion::server::relation_sizes {
 
 // Before planning.
 void ReplaceCalls(Query* query);
@@ -19,4 +19,4 @@ void ReplaceCalls(Query* query);
 // inline it, because ReplaceCalls() has run by then.
 bool MayCall(HeapTuple function);
 
-}  // namespace pgquorum::hooks::relation_sizes
+}  // namespace pgquorum::fusion::server::relation_sizes

@@ -13,7 +13,7 @@ extern "C" {
 
 #include <string_view>
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 namespace {
 
 // Publications and multi-master groups refuse fusion tables, so their slots miss nothing.
@@ -36,4 +36,4 @@ void WarnOfNewSlot(LogicalDecodingContext* context, XLogRecordBuffer* record) {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

@@ -4,9 +4,9 @@
 struct LogicalDecodingContext;
 struct XLogRecordBuffer;
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 
 // After a record has been decoded.
 void WarnOfNewSlot(LogicalDecodingContext* context, XLogRecordBuffer* record);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

@@ -17,7 +17,7 @@ extern "C" {
 #include "utils/snapmgr.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 namespace {
 
 const FormData_pg_class& FormOf(HeapTuple row) {
@@ -100,4 +100,4 @@ void RefuseSwappedFiles() {
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

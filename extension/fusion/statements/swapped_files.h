@@ -2,9 +2,9 @@
 // access methods as they are. Between a fusion table and another one, both lose their rows.
 #pragma once
 
-namespace pgquorum::hooks {
+namespace pgquorum::fusion::server {
 
 // At pre-commit, since no hook sees such an edit. Raises if the transaction has made one.
 void RefuseSwappedFiles();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::fusion::server

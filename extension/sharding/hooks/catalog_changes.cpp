@@ -113,7 +113,7 @@ ChangeReach ReachOfChange(Node* statement) {
 bool MayReachStandbys(ChangeReach reach) {
   return reach != ChangeReach::kNone && !TransactionStartedDuringRecovery() &&
          (reach == ChangeReach::kServer ? OidIsValid(get_role_oid("pgquorum_coordinator", true))
-                                        : hooks::HasShardingObjects());
+                                        : HasShardingObjects());
 }
 
 // The lock is needed also without groups: they may come before the transaction ends.
@@ -121,9 +121,9 @@ void ExcludeStandbys(ChangeReach reach) {
   const LOCKTAG tag = CatalogChangeTag(reach);
   LockAcquire(&tag, RowExclusiveLock, false, false);
   if (reach == ChangeReach::kServer && StandbysCoordinate()) {
-    hooks::LoadSharding()->before_catalog_change(reach);
-  } else if (hooks::MayHaveShardGroups()) {
-    hooks::LoadSharding()->before_catalog_change(ChangeReach::kDatabase);
+    LoadSharding()->before_catalog_change(reach);
+  } else if (MayHaveShardGroups()) {
+    LoadSharding()->before_catalog_change(ChangeReach::kDatabase);
   }
 }
 
@@ -144,7 +144,7 @@ Datum VoidCachedValues(PGFunction next, FunctionCallInfo fcinfo) {
 
 }  // namespace
 
-ChangeReach BeginChangingStatement(const hooks::UtilityCall& call) {
+ChangeReach BeginChangingStatement(const pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
   const bool may_change = !IsA(node, TransactionStmt) && call.context != PROCESS_UTILITY_SUBCOMMAND;
   const ChangeReach reach = may_change ? ReachOfChange(node) : ChangeReach::kNone;

@@ -8,7 +8,7 @@ namespace pgquorum::sharding {
 
 // Around a utility statement. One that may commit in between gets a lock for the session, whose
 // reach is returned. An error releases that lock too.
-ChangeReach BeginChangingStatement(const hooks::UtilityCall& call);
+ChangeReach BeginChangingStatement(const pg::UtilityCall& call);
 void EndChangingStatement(ChangeReach held);
 
 // Writes to catalogs, and setval().

@@ -14,7 +14,7 @@ extern "C" {
 
 #include "pgcommon/ask.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 bool g_decoding_checked = false;
@@ -76,4 +76,4 @@ void WarnOfDistributedRows(LogicalDecodingContext* context, XLogRecordBuffer* /*
   }
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

@@ -3,9 +3,9 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 
 // Looks at the first record of each decoding, and warns once in a session.
 void WarnOfDistributedRows(LogicalDecodingContext* context, XLogRecordBuffer* record);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

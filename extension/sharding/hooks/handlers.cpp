@@ -32,28 +32,28 @@ extern "C" {
 #include "extension/modules/entry.h"
 #include "pgcommon/internal_table.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 const config_generic* g_parallel_workers = nullptr;
 
-sharding::Bridge g_bridge = {.version = kVersion,
-                             .refuse_writes = commit_gate::RefuseWrites,
-                             .gate_is_open = commit_gate::IsOpen,
-                             .redirect_to_primary = [] { g_router.redirect_to_primary(); },
-                             .is_routed = [] { return g_router.is_routed(); },
-                             .serves_primary = [] { return g_router.serves_primary(); },
-                             .enter_standby_scope = sharding::EnterStandbyScope,
-                             .refuse_on_standby = sharding::RaiseOutOfScope,
-                             .announcements = {},
-                             .unmixed_since = FirstCommandId,
-                             .distributed_query = &guc::distributed_query,
-                             .atomic_reads = &guc::distributed_atomic_reads,
-                             .adaptive_dop = &guc::adaptive_dop,
-                             .threshold_rows = &guc::distributed_query_threshold,
-                             .broadcast_limit_kb = &guc::broadcast_limit,
-                             .timeout_ms = &guc::shard_timeout,
-                             .module = nullptr};
+Bridge g_bridge = {.version = kVersion,
+                   .refuse_writes = commit_gate::RefuseWrites,
+                   .gate_is_open = commit_gate::IsOpen,
+                   .redirect_to_primary = [] { hooks::g_router.redirect_to_primary(); },
+                   .is_routed = [] { return hooks::g_router.is_routed(); },
+                   .serves_primary = [] { return hooks::g_router.serves_primary(); },
+                   .enter_standby_scope = EnterStandbyScope,
+                   .refuse_on_standby = RaiseOutOfScope,
+                   .announcements = {},
+                   .unmixed_since = FirstCommandId,
+                   .distributed_query = &guc::distributed_query,
+                   .atomic_reads = &guc::distributed_atomic_reads,
+                   .adaptive_dop = &guc::adaptive_dop,
+                   .threshold_rows = &guc::distributed_query_threshold,
+                   .broadcast_limit_kb = &guc::broadcast_limit,
+                   .timeout_ms = &guc::shard_timeout,
+                   .module = nullptr};
 
 // A process that has not loaded the module has nothing for it to do.
 template <auto kHook, typename... Arguments>
@@ -71,7 +71,7 @@ int ParallelWorkers() {
 }
 
 // A dump has the rows and the access method of a distributed table, but not its key or groups.
-void RestoreAsOrdinaryTable(UtilityCall& call) {
+void RestoreAsOrdinaryTable(pg::UtilityCall& call) {
   call.statement = static_cast<PlannedStmt*>(copyObjectImpl(call.statement));
   auto* create = castNode(CreateStmt, call.statement->utilityStmt);
   if (create->accessMethod == nullptr && create->partspec == nullptr) {
@@ -110,10 +110,10 @@ bool NamesPartitionedTable(const Query* query) {
 
 PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char* text, int options,
                              ParamListInfo parameters) {
-  sharding::PlanRequest request = {planner, text, options, parameters,
-                                   pg::HintedDop(pg::FindHint(query, text))};
-  if (sharding::CoordinatesOnStandby()) {
-    query = standby_sequences::RewriteIdentities(query);
+  PlanRequest request = {planner, text, options, parameters,
+                         pg::HintedDop(pg::FindHint(query, text))};
+  if (CoordinatesOnStandby()) {
+    query = member::standby_sequences::RewriteIdentities(query);
   }
   if (g_bridge.module == nullptr && NamesPartitionedTable(query)) {
     CoordinatorModule();
@@ -125,12 +125,12 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
     LoadSharding();
   }
   // EXECUTE runs with the same snapshot. What functions read for an estimate does not count.
-  const bool unread = ActiveSnapshotSet() && sharding::IsUnread(GetActiveSnapshot());
-  const uint64 note = unread ? sharding::NoteOf(GetActiveSnapshot()) : sharding::kReadAlready;
+  const bool unread = ActiveSnapshotSet() && IsUnread(GetActiveSnapshot());
+  const uint64 note = unread ? NoteOf(GetActiveSnapshot()) : kReadAlready;
   PlannedStmt* plan =
       g_bridge.module != nullptr ? g_bridge.module->plan(query, request) : request.Plan(query);
   if (unread) {
-    sharding::SetNote(GetActiveSnapshot(), note);
+    SetNote(GetActiveSnapshot(), note);
   }
   return plan;
 }
@@ -139,7 +139,7 @@ PlannedStmt* PlanDistributed(planner_hook_type planner, Query* query, const char
 void BuildIndexesAlone(PlannerInfo* root, Oid id, RelOptInfo* rel) {
   if (root->parse->jointree == nullptr) {
     Relation table = table_open(id, NoLock);
-    if (table->rd_rel->relam == get_am_oid(sharding::kAccessMethod, true)) {
+    if (table->rd_rel->relam == get_am_oid(kAccessMethod, true)) {
       rel->rel_parallel_workers = 0;
     }
     table_close(table, NoLock);
@@ -147,9 +147,9 @@ void BuildIndexesAlone(PlannerInfo* root, Oid id, RelOptInfo* rel) {
 }
 
 // True: the module is to be called when the statement has run.
-bool BeforeDistributedDdl(UtilityCall& call) {
+bool BeforeDistributedDdl(pg::UtilityCall& call) {
   Node* node = call.statement->utilityStmt;
-  if (IsA(node, CreateStmt) && strcmp(default_table_access_method, sharding::kAccessMethod) == 0) {
+  if (IsA(node, CreateStmt) && strcmp(default_table_access_method, kAccessMethod) == 0) {
     RestoreAsOrdinaryTable(call);
   }
   const bool changes =
@@ -161,7 +161,7 @@ bool BeforeDistributedDdl(UtilityCall& call) {
   return true;
 }
 
-void RunDistributed(RunUtility next, UtilityCall call) {
+void RunDistributed(hooks::RunUtility next, pg::UtilityCall call) {
   Node* node = call.statement->utilityStmt;
   if (RestoreDropsGroups(node)) {
     ereport(WARNING, (errmsg("keeping extension \"pgquorum\" during the restore"),
@@ -177,16 +177,16 @@ void RunDistributed(RunUtility next, UtilityCall call) {
   if (distributed) {
     g_bridge.module->after_ddl(node);
   } else if (IsA(node, CopyStmt)) {
-    sharding::CheckUndistributedCopy(castNode(CopyStmt, node));
-    Forward<&sharding::ModuleHooks::after_run>(nullptr);
+    CheckUndistributedCopy(castNode(CopyStmt, node));
+    Forward<&ModuleHooks::after_run>(nullptr);
   }
 }
 
-void RunOnMember(RunUtility next, UtilityCall call) {
-  sharding::CheckStandbyCopy(call.statement->utilityStmt);
-  const sharding::ChangeReach held = sharding::BeginChangingStatement(call);
+void RunOnMember(hooks::RunUtility next, pg::UtilityCall call) {
+  CheckStandbyCopy(call.statement->utilityStmt);
+  const ChangeReach held = BeginChangingStatement(call);
   RunDistributed(next, call);
-  sharding::EndChangingStatement(held);
+  EndChangingStatement(held);
 }
 
 // The module may be loaded only by the statement's triggers.
@@ -196,14 +196,14 @@ void NoteMixedWrites(const QueryDesc* query) {
   }
 }
 
-void AnnounceRun(RunQuery next, QueryRun run) {
-  Forward<&sharding::ModuleHooks::before_run>(
-      run.query, run.count == 0 && ScanDirectionIsForward(run.direction));
+void AnnounceRun(hooks::RunQuery next, hooks::QueryRun run) {
+  Forward<&ModuleHooks::before_run>(run.query,
+                                    run.count == 0 && ScanDirectionIsForward(run.direction));
   next(run);
 }
 
 void CountAnnouncement(Datum /*argument*/, Oid relation) {
-  if (relation == sharding::Announcements::kRelation || !OidIsValid(relation)) {
+  if (relation == Announcements::kRelation || !OidIsValid(relation)) {
     ++g_bridge.announcements.count;
     g_bridge.announcements.in_transaction |= IsTransactionOrTransactionBlock();
   }
@@ -221,44 +221,44 @@ void AssumeMissedEvents() {
   if (modules::TransactionHasRun()) {
     g_bridge.unmixed_since = GetCurrentCommandId(false) + 1;
     AssumeSnapshotsRead();
-    sharding::AssumeOrdinaryTablesUsed();
+    AssumeOrdinaryTablesUsed();
   }
-  sharding::NoteHeldAdvisoryLocks();
+  NoteHeldAdvisoryLocks();
 }
 
 int64_t DrawOnStandby(Oid sequence) {
-  sharding::CheckStandbyDraw();
+  CheckStandbyDraw();
   return LoadSharding()->draw_value(sequence);
 }
 
 void EndShardedTransaction(XactEvent event) {
   ForgetFirstSnapshot();
-  Forward<&sharding::ModuleHooks::on_transaction>(event);
-  sharding::LeaveStandbyScope();
+  Forward<&ModuleHooks::on_transaction>(event);
+  LeaveStandbyScope();
   g_bridge.announcements.in_transaction = false;
   g_bridge.unmixed_since = FirstCommandId;
 }
 
 void AtShardedSubtransaction(SubXactEvent event) {
-  Forward<&sharding::ModuleHooks::on_subtransaction>(event);
+  Forward<&ModuleHooks::on_subtransaction>(event);
   if (event == SUBXACT_EVENT_ABORT_SUB) {
-    sharding::NoteAbortedSubtransaction();
+    NoteAbortedSubtransaction();
   }
 }
 
-void SendQueuedInserts(FinishQuery next, QueryDesc* query) {
+void SendQueuedInserts(hooks::FinishQuery next, QueryDesc* query) {
   next(query);
-  if (Writes(query)) {
-    Forward<&sharding::ModuleHooks::after_run>(query->estate);
+  if (hooks::Writes(query)) {
+    Forward<&ModuleHooks::after_run>(query->estate);
   }
 }
 
-void CheckShardedCommit(const Commit& /*commit*/) {
-  if (!Forward<&sharding::ModuleHooks::has_changes>()) {
+void CheckShardedCommit(const hooks::Commit& /*commit*/) {
+  if (!Forward<&ModuleHooks::has_changes>()) {
     return;
   }
-  sharding::CheckStandbyCommit();
-  if (g_fusion.has_changes()) {
+  CheckStandbyCommit();
+  if (hooks::g_fusion.has_changes()) {
     ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
                     errmsg("a transaction cannot change both fusion tables and distributed tables"),
                     errhint("Use two transactions.")));
@@ -269,16 +269,16 @@ void CheckShardedCommit(const Commit& /*commit*/) {
 
 // Only the extension can have made the access method, and then it owns the schema.
 bool HasShardingObjects() {
-  return OidIsValid(get_am_oid(sharding::kAccessMethod, true));
+  return OidIsValid(get_am_oid(kAccessMethod, true));
 }
 
 bool MayHaveShardGroups() {
   return HasShardingObjects() && pg::MayHaveInternalRow("shard_group");
 }
 
-const sharding::ModuleHooks* LoadSharding() {
+const ModuleHooks* LoadSharding() {
   if (g_bridge.module == nullptr) {
-    load_file(sharding::kModule, false);
+    load_file(kModule, false);
   }
   if (g_bridge.module == nullptr) {
     ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -288,10 +288,10 @@ const sharding::ModuleHooks* LoadSharding() {
   return g_bridge.module;
 }
 
-const sharding::ModuleHooks* CoordinatorModule() {
+const ModuleHooks* CoordinatorModule() {
   if (g_bridge.module == nullptr && MyBackendType == B_BACKEND && !IsBinaryUpgrade &&
       MayHaveShardGroups()) {
-    load_file(sharding::kModule, false);
+    load_file(kModule, false);
   }
   return g_bridge.module;
 }
@@ -299,10 +299,10 @@ const sharding::ModuleHooks* CoordinatorModule() {
 namespace {
 
 void AttachSharding(bool member) {
-  using sharding::ModuleHooks;
-  *find_rendezvous_variable(sharding::kModule) = &g_bridge;
+  using ModuleHooks;
+  *find_rendezvous_variable(kModule) = &g_bridge;
   g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
-  Handlers handlers = {};
+  hooks::Handlers handlers = {};
   handlers.plan = PlanDistributed;
   handlers.describe_relation = BuildIndexesAlone;
   handlers.before_decode = WarnOfDistributedRows;
@@ -317,15 +317,15 @@ void AttachSharding(bool member) {
   };
   handlers.access_object = [](ObjectAccessType access, Oid, Oid object, int) {
     if (access == OAT_FUNCTION_EXECUTE) {
-      sharding::NoteAdvisoryLock(object);
+      NoteAdvisoryLock(object);
       CoverFunction(object);
     }
   };
-  handlers.after_query_start = [](const QueryStart& start) {
+  handlers.after_query_start = [](const hooks::QueryStart& start) {
     CoverFirstSnapshot(start.query->snapshot, start.query->estate);
     CoverStableTriggers(start.query->estate);
     Forward<&ModuleHooks::after_start>(start.query);
-    sharding::CheckUndistributedTables(start.query);
+    CheckUndistributedTables(start.query);
     NoteSnapshotRead(start.query);
     NoteMixedWrites(start.query);
   };
@@ -333,28 +333,28 @@ void AttachSharding(bool member) {
   handlers.finish_query = SendQueuedInserts;
   handlers.run_utility = member ? RunOnMember : RunDistributed;
   handlers.check_commit = CheckShardedCommit;
-  handlers.prepare_commit = [](Commit& commit) {
+  handlers.prepare_commit = [](hooks::Commit& commit) {
     commit.needs_quorum |= Forward<&ModuleHooks::prepare>(commit.event());
   };
-  handlers.decide_commit = [](const Commit& commit) {
+  handlers.decide_commit = [](const hooks::Commit& commit) {
     Forward<&ModuleHooks::on_transaction>(commit.event());
   };
   handlers.end_transaction = EndShardedTransaction;
   handlers.subtransaction = AtShardedSubtransaction;
-  g_sharding.has_changes = Forward<&ModuleHooks::has_changes>;
+  hooks::g_sharding.has_changes = Forward<&ModuleHooks::has_changes>;
   AddSnapshotHandlers(handlers);
   WrapForeignKeyTriggers();
   if (member) {
-    sharding::SetStandbyHandlers(handlers);
-    sharding::WatchDirectChanges(handlers);
+    SetStandbyHandlers(handlers);
+    WatchDirectChanges(handlers);
     WatchAnnouncements();
-    standby_sequences::AddSource({sharding::CoordinatesOnStandby, DrawOnStandby});
+    member::standby_sequences::AddSource({CoordinatesOnStandby, DrawOnStandby});
   }
   AssumeMissedEvents();
-  Attach(Part::kSharding, handlers);
+  hooks::Attach(hooks::Part::kSharding, handlers);
 }
 
 }  // namespace
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding
 
 PGQUORUM_MODULE(pgquorum::hooks::AttachSharding);

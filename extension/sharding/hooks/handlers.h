@@ -6,13 +6,13 @@
 #include "extension/hooks/events.h"
 #include "pgcommon/sharding_hooks.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 
 bool HasShardingObjects();
 bool MayHaveShardGroups();
 // Raises if the module has another version.
-const sharding::ModuleHooks* LoadSharding();
+const ModuleHooks* LoadSharding();
 // Loads it if a client's database may have shard groups. Null if it is not loaded then.
-const sharding::ModuleHooks* CoordinatorModule();
+const ModuleHooks* CoordinatorModule();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

@@ -5,7 +5,7 @@
 #include "pgcommon/guard.h"
 #include "pgcommon/sharding_snapshot.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 const SnapshotData* g_explain_snapshot = nullptr;
@@ -28,8 +28,7 @@ bool HasRuleFor(Oid relation, const PlannedStmt& plan) {
 // Each action's range table has the statement's target.
 bool MayBeRuleAction(const PlannedStmt& plan) {
   const bool is_plain_read = plan.canSetTag && plan.commandType == CMD_SELECT;
-  for (const RangeTblEntry* entry :
-       sharding::Each<RangeTblEntry>(is_plain_read ? NIL : plan.rtable)) {
+  for (const RangeTblEntry* entry : Each<RangeTblEntry>(is_plain_read ? NIL : plan.rtable)) {
     if (HasRuleFor(entry->relid, plan)) {
       return true;
     }
@@ -38,7 +37,7 @@ bool MayBeRuleAction(const PlannedStmt& plan) {
 }
 
 // Covers EXPLAIN's snapshot, and gives the query a new copy. False if it is not EXPLAIN's query.
-bool CoverExplainedAction(const sharding::ModuleHooks& module, QueryDesc* query) {
+bool CoverExplainedAction(const ModuleHooks& module, QueryDesc* query) {
   if (g_explain_snapshot == nullptr || query->instrument_options == 0) {
     return false;
   }
@@ -50,23 +49,23 @@ bool CoverExplainedAction(const sharding::ModuleHooks& module, QueryDesc* query)
   module.before_rule_action();
   PushCopiedSnapshot(GetActiveSnapshot());
   UpdateActiveSnapshotCommandId();
-  sharding::SetNote(GetActiveSnapshot(), sharding::NoteOf(g_explain_snapshot));
+  SetNote(GetActiveSnapshot(), NoteOf(g_explain_snapshot));
   UnregisterSnapshot(std::exchange(query->snapshot, RegisterSnapshot(GetActiveSnapshot())));
   return true;
 }
 
 }  // namespace
 
-void StartCoveringRules(StartQuery next, QueryDesc* query, int flags) {
+void StartCoveringRules(hooks::StartQuery next, QueryDesc* query, int flags) {
   const bool shares = (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && !IsolationUsesXactSnapshot() &&
                       MayBeRuleAction(*query->plannedstmt) && ActiveSnapshotSet() &&
                       GetActiveSnapshot() == query->snapshot;
-  const sharding::ModuleHooks* module = shares ? CoordinatorModule() : nullptr;
+  const ModuleHooks* module = shares ? CoordinatorModule() : nullptr;
   if (module == nullptr) {
     return next(query, flags);
   }
-  MemoryContext memory = sharding::NewContext(CurrentMemoryContext);
-  sharding::InContext(memory, [&] {
+  MemoryContext memory = NewContext(CurrentMemoryContext);
+  InContext(memory, [&] {
     if (!CoverExplainedAction(*module, query)) {
       module->before_rule_action();
     }
@@ -75,10 +74,10 @@ void StartCoveringRules(StartQuery next, QueryDesc* query, int flags) {
   MemoryContextSetParent(memory, query->estate->es_query_cxt);
 }
 
-void RunExplain(RunUtility next, UtilityCall call) {
+void RunExplain(hooks::RunUtility next, pg::UtilityCall call) {
   const SnapshotData* outer =
       std::exchange(g_explain_snapshot, ActiveSnapshotSet() ? GetActiveSnapshot() : nullptr);
   pg::Finally([&] { next(call); }, [outer] { g_explain_snapshot = outer; });
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

@@ -3,11 +3,11 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 
 // Starts a query. If it is one of those, it shares their snapshot at the shard groups too.
-void StartCoveringRules(StartQuery next, QueryDesc* query, int flags);
+void StartCoveringRules(hooks::StartQuery next, QueryDesc* query, int flags);
 // EXPLAIN ANALYZE gives each of them a copy of its own snapshot.
-void RunExplain(RunUtility next, UtilityCall call);
+void RunExplain(hooks::RunUtility next, pg::UtilityCall call);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

@@ -22,13 +22,13 @@ extern "C" {
 #include "pgcommon/sharding_snapshot.h"
 #include "pgcommon/sharding_standby.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 bool g_saw_first_snapshot = false;
 const QueryDesc* g_starting_query = nullptr;  // the outermost one with its snapshot
 
-bool CoverUtilitySnapshot(UtilityCall& /*call*/) {
+bool CoverUtilitySnapshot(pg::UtilityCall& /*call*/) {
   if (ActiveSnapshotSet()) {
     CoverFirstSnapshot(GetActiveSnapshot(), nullptr);
   }
@@ -42,7 +42,7 @@ bool ImportAtShardGroups(Node* statement) {
       strcmp(set->name, "TRANSACTION SNAPSHOT") == 0 && IsolationUsesXactSnapshot() &&
       !FirstSnapshotSet && !IsSubTransaction()) {
     g_saw_first_snapshot = true;
-    if (const sharding::ModuleHooks* module = CoordinatorModule()) {
+    if (const ModuleHooks* module = CoordinatorModule()) {
       module->import_snapshot(strVal(&linitial_node(A_Const, set->args)->val));
     }
   }
@@ -50,8 +50,7 @@ bool ImportAtShardGroups(Node* statement) {
 }
 
 Datum ExportAtShardGroups(PGFunction next, FunctionCallInfo fcinfo) {
-  const sharding::ModuleHooks* module =
-      TransactionStartedDuringRecovery() ? nullptr : CoordinatorModule();
+  const ModuleHooks* module = TransactionStartedDuringRecovery() ? nullptr : CoordinatorModule();
   return module != nullptr ? module->export_snapshot(next, fcinfo) : next(fcinfo);
 }
 
@@ -70,15 +69,14 @@ bool IsUsersStableFunction(Oid function) {
   if (row == nullptr) {
     return false;
   }
-  const bool stable = sharding::MayQueryAsStable(row) &&
-                      !IsSupportFunction(*reinterpret_cast<Form_pg_proc>(GETSTRUCT(row)));
+  const bool stable =
+      MayQueryAsStable(row) && !IsSupportFunction(*reinterpret_cast<Form_pg_proc>(GETSTRUCT(row)));
   ReleaseSysCache(row);
   return stable;
 }
 
 bool MayShareActiveSnapshot() {
-  return !IsolationUsesXactSnapshot() && ActiveSnapshotSet() &&
-         sharding::IsUnread(GetActiveSnapshot());
+  return !IsolationUsesXactSnapshot() && ActiveSnapshotSet() && IsUnread(GetActiveSnapshot());
 }
 
 // After one of its functions has run. Another one may not have been prepared yet.
@@ -89,7 +87,7 @@ bool MayReadGroupsLater(const PlannedStmt* plan) {
       return true;
     }
   }
-  return sharding::Uses(plan, sharding::Storage::kDistributed);
+  return Uses(plan, Storage::kDistributed);
 }
 
 }  // namespace
@@ -97,23 +95,23 @@ bool MayReadGroupsLater(const PlannedStmt* plan) {
 // PL/pgSQL prepares a simple expression once, and then evaluates it with many snapshots. None
 // returns a set, so such functions can still be inlined.
 bool WatchesStableFunction(Oid function) {
-  const sharding::ModuleHooks* module =
+  const ModuleHooks* module =
       IsUsersStableFunction(function) && !get_func_retset(function) ? CoordinatorModule() : nullptr;
   return module != nullptr && module->may_read_groups(function);
 }
 
 void CoverFunction(Oid function) {
-  if ((sharding::IsQueryingBuiltin(function) || IsUsersStableFunction(function)) &&
+  if ((IsQueryingBuiltin(function) || IsUsersStableFunction(function)) &&
       MayShareActiveSnapshot()) {
-    if (const sharding::ModuleHooks* module = CoordinatorModule()) {
+    if (const ModuleHooks* module = CoordinatorModule()) {
       module->before_stable_function(function);
     }
   }
 }
 
-void StartCoveringEarlyReads(StartQuery next, QueryDesc* query, int flags) {
+void StartCoveringEarlyReads(hooks::StartQuery next, QueryDesc* query, int flags) {
   const QueryDesc* outer = g_starting_query;
-  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  const ModuleHooks* module = FindBridge()->module;
   if (module != nullptr && outer != nullptr && outer->estate != nullptr &&
       outer->snapshot == query->snapshot && query->plannedstmt->relationOids != NIL &&
       MayShareActiveSnapshot() && MayReadGroupsLater(outer->plannedstmt)) {
@@ -145,25 +143,25 @@ void CoverStableTriggers(EState* executor) {
 
 void CoverFirstSnapshot(Snapshot snapshot, EState* executor) {
   if (XactIsoLevel != XACT_REPEATABLE_READ || !FirstSnapshotSet ||
-      std::exchange(g_saw_first_snapshot, true) || !sharding::IsUnread(snapshot) ||
+      std::exchange(g_saw_first_snapshot, true) || !IsUnread(snapshot) ||
       TransactionStartedDuringRecovery()) {
     return;
   }
-  if (const sharding::ModuleHooks* module = CoordinatorModule()) {
+  if (const ModuleHooks* module = CoordinatorModule()) {
     module->first_snapshot(snapshot, executor);
   }
 }
 
 void NoteSnapshotRead(const QueryDesc* query) {
   if (query->plannedstmt->relationOids != NIL) {
-    sharding::NoteIfUnread(query->snapshot, sharding::kReadAlready);
+    NoteIfUnread(query->snapshot, kReadAlready);
   }
 }
 
 void AssumeSnapshotsRead() {
   g_saw_first_snapshot = FirstSnapshotSet;
   if (ActiveSnapshotSet() && (IsolationUsesXactSnapshot() || ActivePortal != nullptr)) {
-    sharding::NoteIfUnread(GetActiveSnapshot(), sharding::kReadAlready);
+    NoteIfUnread(GetActiveSnapshot(), kReadAlready);
   }
 }
 
@@ -171,10 +169,10 @@ void ForgetFirstSnapshot() {
   g_saw_first_snapshot = false;
 }
 
-void AddSnapshotHandlers(Handlers& handlers) {
-  AroundBuiltin<Layer::kSharding, F_PG_EXPORT_SNAPSHOT, ExportAtShardGroups>();
+void AddSnapshotHandlers(hooks::Handlers& handlers) {
+  hooks::AroundBuiltin<hooks::Layer::kSharding, F_PG_EXPORT_SNAPSHOT, ExportAtShardGroups>();
   handlers.take_utility = ImportAtShardGroups;
   handlers.before_utility = CoverUtilitySnapshot;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

@@ -3,14 +3,14 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 
-void AddSnapshotHandlers(Handlers& handlers);
+void AddSnapshotHandlers(hooks::Handlers& handlers);
 bool WatchesStableFunction(Oid function);
 // When an expression with the function is prepared, or a watched function is called.
 void CoverFunction(Oid function);
 // A function that chooses chunks or partitions runs before its query has taken any snapshot.
-void StartCoveringEarlyReads(StartQuery next, QueryDesc* query, int flags);
+void StartCoveringEarlyReads(hooks::StartQuery next, QueryDesc* query, int flags);
 // The first two come before the module sees the start of a query, and the third after it.
 void CoverFirstSnapshot(Snapshot snapshot, EState* executor);
 void CoverStableTriggers(EState* executor);
@@ -20,4 +20,4 @@ void AssumeSnapshotsRead();
 // At the end of a transaction.
 void ForgetFirstSnapshot();
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

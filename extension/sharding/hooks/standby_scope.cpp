@@ -64,22 +64,21 @@ void RefuseLocalConflictHandling(void* plan) {
 
 void StartInScope(hooks::StartQuery next, QueryDesc* query, int flags) {
   if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || !CoordinatesOnStandby()) {
-    return hooks::StartCoveringEarlyReads(next, query, flags);
+    return StartCoveringEarlyReads(next, query, flags);
   }
   const PlannedStmt* plan = query->plannedstmt;
   g_scope.distributed = g_scope.distributed || Uses(plan, Storage::kDistributed);
   g_scope.ordinary = g_scope.ordinary || Uses(plan, Storage::kOrdinary);
   RefuseMixedStorage();
-  if (!hooks::UserMayWrite() || !WritesOnlyAtGroups(plan)) {
-    return hooks::StartCoveringRules(next, query, flags);  // PostgreSQL refuses a write
+  if (!member::UserMayWrite() || !WritesOnlyAtGroups(plan)) {
+    return StartCoveringRules(next, query, flags);  // PostgreSQL refuses a write
   }
   RefuseLocalConflictHandling(plan->planTree);
   for (int i = 0; i < list_length(plan->subplans); ++i) {
     RefuseLocalConflictHandling(list_nth(plan->subplans, i));
   }
   const bool before = std::exchange(XactReadOnly, false);
-  pg::Finally([&] { hooks::StartCoveringRules(next, query, flags); },
-              [&] { XactReadOnly = before; });
+  pg::Finally([&] { StartCoveringRules(next, query, flags); }, [&] { XactReadOnly = before; });
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ extern "C" {
 #include "utils/inval.h"
 }
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 struct ParentCalls {
@@ -36,13 +36,12 @@ bool AddCall(Oid function, void* list) {
 }
 
 void AddCallsOfCondition(const char* condition, List*& functions) {
-  sharding::AnyInTree(stringToNode(condition), 0, [&](Node* node, int) {
-    return check_functions_in_node(node, AddCall, &functions);
-  });
+  AnyInTree(stringToNode(condition), 0,
+            [&](Node* node, int) { return check_functions_in_node(node, AddCall, &functions); });
 }
 
 ParentCalls* FindParentCalls(Oid parent) {
-  for (ParentCalls* calls : sharding::Each<ParentCalls>(g_partition_calls.parents)) {
+  for (ParentCalls* calls : Each<ParentCalls>(g_partition_calls.parents)) {
     if (calls->parent == parent) {
       return calls;
     }
@@ -54,7 +53,7 @@ void AddToParents(const List* parents, const List* functions) {
   for (int i = 0; i < list_length(parents); ++i) {
     ParentCalls* calls = FindParentCalls(list_nth_oid(parents, i));
     if (calls == nullptr) {
-      calls = sharding::New<ParentCalls>();
+      calls = New<ParentCalls>();
       calls->parent = list_nth_oid(parents, i);
       g_partition_calls.parents = lappend(g_partition_calls.parents, calls);
     }
@@ -80,7 +79,7 @@ void LoadPartitionCalls() {
       AddCallsOfCondition(TextDatumGetCString(condition), functions);
     }
     const List* parents = get_partition_ancestors(trigger->tgrelid);
-    sharding::InContext(g_partition_calls.memory, [&] { AddToParents(parents, functions); });
+    InContext(g_partition_calls.memory, [&] { AddToParents(parents, functions); });
   }
   systable_endscan(scan);
   table_close(triggers, AccessShareLock);
@@ -88,7 +87,7 @@ void LoadPartitionCalls() {
 
 const List* CallsOfPartitions(Oid parent) {
   if (g_partition_calls.memory == nullptr) {
-    g_partition_calls.memory = sharding::NewContext(CacheMemoryContext);
+    g_partition_calls.memory = NewContext(CacheMemoryContext);
     CacheRegisterRelcacheCallback([](Datum, Oid) { ++g_partition_calls.invalidations; }, 0);
   }
   AcceptInvalidationMessages();  // the parent's lock may be older than a partition's trigger
@@ -120,4 +119,4 @@ List* TriggerCalls(const ResultRelInfo& target) {
   return functions;
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

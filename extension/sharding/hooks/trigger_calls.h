@@ -3,10 +3,10 @@
 
 #include "extension/hooks/events.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 
 // The functions that the triggers of a table or of its partitions call, in WHEN too.
 // Complete only at a coordinator.
 List* TriggerCalls(const ResultRelInfo& target);
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding

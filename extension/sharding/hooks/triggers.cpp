@@ -8,11 +8,11 @@ extern "C" {
 
 #include "extension/hooks/builtin_table.h"
 
-namespace pgquorum::hooks {
+namespace pgquorum::sharding {
 namespace {
 
 Datum UnlessKeyIsSettled(PGFunction next, FunctionCallInfo fcinfo) {
-  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  const ModuleHooks* module = FindBridge()->module;
   return module != nullptr && CALLED_AS_TRIGGER(fcinfo) &&
                  module->settle_foreign_key(reinterpret_cast<TriggerData*>(fcinfo->context))
              ? PointerGetDatum(nullptr)
@@ -21,13 +21,13 @@ Datum UnlessKeyIsSettled(PGFunction next, FunctionCallInfo fcinfo) {
 
 template <Oid... kFunctions>
 void WrapTriggers() {
-  (AroundBuiltin<Layer::kSharding, kFunctions, UnlessKeyIsSettled>(), ...);
+  (hooks::AroundBuiltin<hooks::Layer::kSharding, kFunctions, UnlessKeyIsSettled>(), ...);
 }
 
 }  // namespace
 
 void AnnounceIfTrigger(Oid function) {
-  const sharding::ModuleHooks* module = sharding::FindBridge()->module;
+  const ModuleHooks* module = FindBridge()->module;
   if (module != nullptr && module->has_changes() && get_func_rettype(function) == TRIGGEROID) {
     module->before_trigger();
   }
@@ -40,4 +40,4 @@ void WrapForeignKeyTriggers() {
                F_RI_FKEY_SETNULL_UPD, F_RI_FKEY_SETDEFAULT_DEL, F_RI_FKEY_SETDEFAULT_UPD>();
 }
 
-}  // namespace pgquorum::hooks
+}  // namespace pgquorum::sharding
