@@ -69,6 +69,8 @@ struct Memory {
   static constexpr uint64_t kForever = UINT64_MAX;
 
   Set allowed;
+  // A module is of another version, or does not fit the server. This lasts until the next start.
+  std::array<std::atomic<bool>, kAll.size()> misfit;
   // A router has logged in although the postmaster has not loaded that module.
   std::atomic<bool> serves_routers;
   // When (CLOCK_BOOTTIME) sharding was last used, or a router was refused its module; 0: never.

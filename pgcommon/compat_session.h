@@ -52,27 +52,13 @@ void ClearPendingIo([[maybe_unused]] Descriptor& buffer) {
 #endif
 }
 
-// SeqTableData, which is private to sequence.c.
-struct SequenceEntry {
-  Oid sequence;
-  Oid file;
-  LocalTransactionId locked_in;
-  bool last_valid;
-  int64 last;
-  int64 cached;  // the session has reserved the values up to here
-  int64
-      increment;  // set by each nextval() that reads the sequence, and read only for cached values
-};
-
-// The first member of AsyncQueueControl, which is private to async.c.
-struct NotifyQueueHead {
+// A page number of the queue of notifications.
 #if PG_VERSION_NUM >= 170000
-  int64 page;
+using NotifyQueuePage = int64;
 #else
-  int page;
+using NotifyQueuePage = int;
 #endif
-  int offset;
-};
-static_assert(PG_VERSION_NUM < 190000, "compare the two private structures with the new source");
+static_assert(PG_VERSION_NUM < 190000,
+              "compare extension/hooks/private_structures.h with the new source");
 
 }  // namespace pgquorum::compat

@@ -11,6 +11,7 @@ extern "C" {
 }
 
 #include "extension/hooks/messages.h"
+#include "extension/hooks/wal_receiver.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
@@ -75,14 +76,11 @@ int Receive(WalReceiverConn* connection, char** buffer, pgsocket* socket) {
 
 }  // namespace
 
-// No hook runs in a WAL receiver between its loading this library and its connecting.
 void InstallReceiver() {
-  load_file("libpqwalreceiver", false);
-  g_libpq = WalReceiverFunctions;
-  static WalReceiverFunctionsType functions = *g_libpq;
-  functions.walrcv_connect = Connect;
-  functions.walrcv_receive = Receive;
-  WalReceiverFunctions = &functions;
+  g_libpq = hooks::ChangeWalReceiver([](WalReceiverFunctionsType& functions) {
+    functions.walrcv_connect = Connect;
+    functions.walrcv_receive = Receive;
+  });
 }
 
 void InstallSender(const Port& port) {

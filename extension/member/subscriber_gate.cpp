@@ -21,6 +21,7 @@ extern "C" {
 
 #include <algorithm>
 
+#include "extension/hooks/wal_receiver.h"
 #include "extension/member/commit_gate.h"
 #include "extension/member/subscriber_gate.h"
 #include "pgcommon/quorum_flush.h"
@@ -91,13 +92,11 @@ WalRcvExecResult* ExecuteAtPublisher(WalReceiverConn* connection, const char* qu
 }  // namespace
 
 void InstallSubscriberGate() {
-  load_file("libpqwalreceiver", false);
-  g_next_functions = WalReceiverFunctions;
-  static WalReceiverFunctionsType functions = *g_next_functions;
-  functions.walrcv_send = SendToPublisher;
-  functions.walrcv_startstreaming = StartStreaming;
-  functions.walrcv_exec = ExecuteAtPublisher;
-  WalReceiverFunctions = &functions;
+  g_next_functions = hooks::ChangeWalReceiver([](WalReceiverFunctionsType& functions) {
+    functions.walrcv_send = SendToPublisher;
+    functions.walrcv_startstreaming = StartStreaming;
+    functions.walrcv_exec = ExecuteAtPublisher;
+  });
 }
 
 }  // namespace pgquorum::member

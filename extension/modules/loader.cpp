@@ -28,12 +28,15 @@ struct Module {
 std::array<Module, kLibraries.size()> g_modules;
 capabilities::Set g_allowed = capabilities::Set().set();
 capabilities::Set g_active;
+// Their modules are of another version, or do not fit the server.
+capabilities::Set g_misfits;
 capabilities::Core g_core = {.require = [](Capability capability) { Activate(capability); },
                              .memory = nullptr};
 bool g_prepared = false;
 bool g_member = false;
 // Why the last module could not be loaded.
 std::array<char, 512> g_load_error;
+bool g_server_differs = false;
 
 Module& ModuleOf(const Library& library) {
   return g_modules[static_cast<std::size_t>(&library - kLibraries.data())];
@@ -56,6 +59,14 @@ const Library& HandlersOf(Capability capability) {
   });
 }
 
+void PublishMisfits() {
+  for (std::size_t index = 0; g_core.memory != nullptr && index < g_misfits.size(); ++index) {
+    if (g_misfits[index]) {
+      g_core.memory->misfit[index] = true;
+    }
+  }
+}
+
 bool Load(const Library& library) {
   Module& module = ModuleOf(library);
   if (module.handle != nullptr) {
@@ -66,15 +77,20 @@ bool Load(const Library& library) {
   if (module.pinned_file < 0 || access(path.data(), R_OK) != 0) {
     path = capabilities::PathOf(library);
   }
+  g_server_differs = false;
   void* handle = dlopen(path.data(), RTLD_NOW | RTLD_LOCAL);
   if (handle == nullptr) {
     strlcpy(g_load_error.data(), dlerror(), g_load_error.size());
     return false;
   }
   const auto* entry = static_cast<const Entry*>(dlsym(handle, kEntrySymbol));
-  if (entry == nullptr || strcmp(entry->version, kVersion) != 0 ||
-      entry->server_version != PG_MAJORVERSION_NUM) {
-    strlcpy(g_load_error.data(), "it is of another version", g_load_error.size());
+  const bool is_of_this_version = entry != nullptr && strcmp(entry->version, kVersion) == 0 &&
+                                  entry->server_version == PG_MAJORVERSION_NUM;
+  if (const char* misfit = is_of_this_version ? entry->check() : "it is of another version") {
+    strlcpy(g_load_error.data(), misfit, g_load_error.size());
+    g_server_differs = is_of_this_version;
+    g_misfits.set(IndexOf(library.capability));
+    PublishMisfits();
     dlclose(handle);
     return false;
   }
@@ -99,7 +115,9 @@ void ReportUnavailable(const Library& library, int level) {
             (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
              errmsg("could not load capability \"%s\" of pgquorum", name),
              errdetail("Module %s: %s.", library.name, g_load_error.data()),
-             errhint("The server runs pgquorum %s. Restart it after an upgrade.", kVersion)));
+             g_server_differs
+                 ? errhint("Use an unmodified PostgreSQL for this capability.")
+                 : errhint("The server runs pgquorum %s. Restart it after an upgrade.", kVersion)));
   }
 }
 
@@ -126,6 +144,7 @@ void Prepare(bool member) {
 void Publish(capabilities::Memory* memory) {
   memory->allowed = g_allowed;
   g_core.memory = memory;
+  PublishMisfits();
 }
 
 bool IsActive(Capability capability) {

@@ -20,6 +20,7 @@
 #include "extension/router/replay_wait.h"
 #include "extension/router/session_sequences.h"
 #include "extension/hooks/interfaces.h"
+#include "extension/hooks/private_structures.h"
 #include "extension/hooks/events.h"
 #include "extension/modules/entry.h"
 
@@ -129,4 +130,4 @@ void AttachRouter(bool member) {
 }  // namespace
 }  // namespace pgquorum::router::server
 
-PGQUORUM_MODULE(pgquorum::hooks::AttachRouter);
+PGQUORUM_MODULE(pgquorum::hooks::AttachRouter, pgquorum::hooks::CheckSequenceTable);

@@ -24,10 +24,10 @@ extern "C" {
 
 #include "extension/router/connection_budget.h"
 #include "extension/hooks/events.h"
+#include "extension/hooks/private_structures.h"
 #include "extension/router/notifications.h"
 #include "extension/router/router_channel.h"
 #include "pgcommon/ask.h"
-#include "pgcommon/compat_session.h"
 #include "pgcommon/login_setting.h"
 #include "pgcommon/shmem.h"
 #include "extension/hooks/interfaces.h"
@@ -61,7 +61,7 @@ QueueState ReadQueueState() {
   const shared::Root& root = *shmem::Attach();
   QueueState state{true, {root.gate.epoch_generation.load(), root.gate.epoch_number.load()}};
   if (bool found = false; size != nullptr) {
-    const auto& head = *static_cast<compat::NotifyQueueHead*>(
+    const auto& head = *static_cast<hooks::NotifyQueueHead*>(
         ShmemInitStruct("Async Queue Control", strtoul(size, nullptr, 10), &found));
     LWLockAcquire(NotifyQueueLock, LW_SHARED);
     state.used = head.page != 0 || head.offset != 0;

@@ -17,10 +17,10 @@ extern "C" {
 #include <vector>
 
 #include "extension/hooks/events.h"
+#include "extension/hooks/private_structures.h"
 #include "extension/router/client_identity.h"
 #include "extension/router/router_channel.h"
 #include "extension/router/session_pins.h"
-#include "pgcommon/compat_session.h"
 #include "pgcommon/guard.h"
 #include "pgcommon/shmem.h"
 #include "pgcommon/subtransaction.h"
@@ -28,7 +28,7 @@ extern "C" {
 namespace pgquorum::router::server {
 namespace {
 
-using compat::SequenceEntry;
+using hooks::SequenceEntry;
 
 // More would make each transaction slow.
 constexpr long kMaxCarriedSequences = 2000;
@@ -62,17 +62,6 @@ std::set<Oid> g_changed_sequences;
 std::size_t g_room_for_changes = 0;
 bool g_too_many_sequences = false;
 
-// A hash table's name, which also identifies its memory context, lies at a fixed distance from it.
-std::ptrdiff_t DistanceOfTableName() {
-  HASHCTL layout = {};
-  layout.keysize = layout.entrysize = sizeof(Oid);
-  HTAB* probe = hash_create("probe", 1, &layout, HASH_ELEM | HASH_BLOBS);
-  const std::ptrdiff_t distance =
-      GetMemoryChunkContext(probe)->ident - reinterpret_cast<char*>(probe);
-  hash_destroy(probe);
-  return distance;
-}
-
 void OnSequencesDiscarded(void* /*argument*/) {
   g_sequence_table = nullptr;
   g_room_for_changes = 0;
@@ -84,14 +73,10 @@ void OnSequencesDiscarded(void* /*argument*/) {
 // The server's private table of the session's values; null before their first use. Nothing else
 // shows what an identity column has drawn.
 HTAB* SequenceTable() {
-  for (MemoryContext memory = TopMemoryContext->firstchild;
-       g_sequence_table == nullptr && memory != nullptr; memory = memory->nextchild) {
-    if (memory->ident != nullptr && strcmp(memory->ident, "Sequence values") == 0) {
-      static MemoryContextCallback discarded = {OnSequencesDiscarded, nullptr, nullptr};
-      g_sequence_table =
-          reinterpret_cast<HTAB*>(const_cast<char*>(memory->ident) - DistanceOfTableName());
-      MemoryContextRegisterResetCallback(memory, &discarded);
-    }
+  if (MemoryContext memory = g_sequence_table == nullptr ? hooks::FindSequenceMemory() : nullptr) {
+    static MemoryContextCallback discarded = {OnSequencesDiscarded, nullptr, nullptr};
+    g_sequence_table = hooks::HashTableOf(memory);
+    MemoryContextRegisterResetCallback(memory, &discarded);
   }
   return g_sequence_table;
 }

@@ -41,9 +41,10 @@ bool IsInUse(Capability capability, const failover::ClusterState& cluster) {
 
 std::string MissingCapabilities(const failover::ClusterState& cluster) {
   std::string names;
+  const capabilities::Memory& memory = *capabilities::FindCore()->memory;
   for (const Capability capability : capabilities::kAll) {
     if (IsInUse(capability, cluster) &&
-        (!capabilities::FindCore()->memory->allowed[IndexOf(capability)] ||
+        (!memory.allowed[IndexOf(capability)] || memory.misfit[IndexOf(capability)] ||
          capabilities::FindMissing(capability) != nullptr)) {
       names.append(names.empty() ? "" : ", ").append(NameOf(capability));
     }

@@ -1,11 +1,8 @@
 #include "extension/sharding/table/copy_state.h"
 
+#include "extension/hooks/private_structures.h"
 #include "extension/sharding/table/indexes.h"
 #include "extension/sharding/table/rows.h"
-
-extern "C" {
-#include "commands/copy.h"
-}
 
 namespace pgquorum::sharding {
 namespace {
@@ -19,26 +16,17 @@ struct CopyState {
 };
 CopyState g_last_copy;
 
-// The innermost COPY that is reading rows, or null.
-const void* RunningCopy() {
-  const ErrorContextCallback* frame = error_context_stack;
-  while (frame != nullptr && frame->callback != CopyFromErrorCallback) {
-    frame = frame->previous;
-  }
-  return frame == nullptr ? nullptr : frame->arg;
-}
-
 }  // namespace
 
 void NoteCopiedRows(Relation table) {
-  const CopyState now = {RunningCopy(), GetCurrentStatementStartTimestamp(), table->rd_id};
+  const CopyState now = {hooks::RunningCopy(), GetCurrentStatementStartTimestamp(), table->rd_id};
   if (now.copy != nullptr && std::exchange(g_last_copy, now) != now) {
     KeepDeadIndexesEmpty(table);
   }
 }
 
 void FlushEndedCopy() {
-  if (g_last_copy.copy != nullptr && g_last_copy.copy != RunningCopy()) {
+  if (g_last_copy.copy != nullptr && g_last_copy.copy != hooks::RunningCopy()) {
     g_last_copy = {};
     FlushInserts();
   }

@@ -5,6 +5,7 @@ import pathlib
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.fusion import FusionServer
+from pgquorum_tap.ports import free_ports
 from pgquorum_tap.routing import Routed
 from pgquorum_tap.sharding import AdminSession, Session, Sharded
 from pgquorum_tap.sites import Sites
@@ -122,6 +123,20 @@ def a_member_without_the_router_is_reported(test):
         assert cluster.node_of_port(cursor.fetchone()[0]) != "node3"
 
 
+def a_module_that_does_not_fit_the_server_is_refused(test):
+    installation = copy_installation(current_installation(), test.directory())
+    program = pathlib.Path(installation["PGQUORUM_BINDIR"], "postgres")
+    program.write_bytes(program.read_bytes().replace(b"Sequence values", b"Sequence states"))
+    with using(installation):
+        cluster = test.cluster(nodes=1)
+        with open(cluster.nodes["node1"].data / "postgresql.conf", "a", encoding="utf-8") as conf:
+            conf.write(f"pgquorum.router_port = {free_ports(1)}\n")
+        restart_with(cluster, "node1", "all")
+        await_lack(cluster, "node1", "router")
+        assert "Module pgquorum_router: the server keeps sequence values in another way." in cluster.log_since("node1")
+        cluster.sql("CREATE TABLE t (id serial); INSERT INTO t DEFAULT VALUES")
+
+
 def a_site_without_its_module_does_not_diverge(test):
     sites = test.cluster(Sites, own_roles=True).group()
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE plain (id int)", "t")
@@ -157,5 +172,5 @@ def fusion_tables_outlast_a_start_without_their_module(test):
 main(the_core_works_without_the_files_and_takes_them_later, the_update_from_the_last_release_needs_no_module,
      the_setting_forbids_what_it_does_not_name,
      a_coordinator_without_sharding_is_not_promoted, a_sole_coordinator_without_sharding_keeps_its_schema,
-     a_member_without_the_router_is_reported, a_site_without_its_module_does_not_diverge,
-     fusion_tables_outlast_a_start_without_their_module)
+     a_member_without_the_router_is_reported, a_module_that_does_not_fit_the_server_is_refused,
+     a_site_without_its_module_does_not_diverge, fusion_tables_outlast_a_start_without_their_module)
