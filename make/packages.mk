@@ -1,4 +1,4 @@
-# The source archive and the Debian package (docs/start/installation.md).
+# The source archive and the Debian packages (docs/start/installation.md).
 DIST = $(BUILD)/pgquorum-$(VERSION).tar.gz
 
 .PHONY: dist deb check-package

@@ -2,14 +2,14 @@
 FROM debian:12-slim AS build
 COPY . /src
 WORKDIR /src
-RUN make deb BUILD=/tmp/build
+RUN make deb BUILD=/tmp/build && rm /tmp/build/deb/*-dbgsym_*.deb
 
 FROM debian:12-slim
-COPY --from=build /tmp/build/deb/postgresql-15-pgquorum_*.deb /tmp/
+COPY --from=build /tmp/build/deb/*.deb /tmp/
 RUN mkdir -p /etc/postgresql-common \
  && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
  && apt-get update \
- && apt-get install -y --no-install-recommends /tmp/postgresql-15-pgquorum_*.deb pgbackrest curl ca-certificates \
+ && apt-get install -y --no-install-recommends /tmp/*.deb pgbackrest curl ca-certificates \
  && rm -rf /var/lib/apt/lists/* /tmp/*.deb
 COPY deploy/containers/entrypoint.sh /usr/local/bin/
 # The state directory lies beside the data directory, so one volume holds both.

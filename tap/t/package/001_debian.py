@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The package of `make deb`, which is built from the source archive, in a fresh Debian 12 without checkout or compiler."""
+"""The packages of `make deb`, which are built from the source archive, in a fresh Debian 12 without checkout or compiler."""
 import json
 import os
 import pathlib
@@ -11,7 +11,8 @@ from pgquorum_tap.cluster import run
 from pgquorum_tap.tour import ROOT, steps
 
 FOLDER = pathlib.Path(os.environ["PGQUORUM_BUILD"]) / "deb"
-(PACKAGE,) = FOLDER.glob("postgresql-15-pgquorum_*.deb")
+NAME = "postgresql-15-pgquorum"
+PACKAGES = {part: next(FOLDER.glob(f"{NAME}{part}_*.deb")) for part in ("-core", "-scale-out", "")}
 # What the tour's shell has defined.
 RESUME = "cd /tmp/pgquorum-tour\n" + "".join(re.findall(r"^(?:url=|await_healthy\().*\n", "".join(steps().values()), re.M))
 
@@ -34,16 +35,29 @@ def install_as_the_container_does(root):
     (root / "etc/apt/sources.list").unlink()
     run("cp", "-r", *pathlib.Path("/etc/apt").glob("sources.list*"), root / "etc/apt")
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
-    shutil.copy(PACKAGE, root / "tmp")
+    shutil.copy(PACKAGES["-core"], root / "tmp")
     recipe = (ROOT / "deploy/containers/Dockerfile").read_text().replace("\\\n", "")
     inside(root, "export DEBIAN_FRONTEND=noninteractive\n" + re.findall(r"^RUN (.*)", recipe, re.M)[-1])
 
 
-def make_next_revision(root):
-    unpacked = root.with_name("unpacked")
-    run("dpkg-deb", "--raw-extract", PACKAGE, unpacked)
-    run("sed", "-i", "/^Version:/s/$/+next/", unpacked / "DEBIAN/control")
-    run("dpkg-deb", "-Znone", "--build", unpacked, root / "next.deb")
+def repack(root, folder, control):
+    """The packages with a sed script applied to their control files."""
+    (root / folder).mkdir()
+    for part, package in PACKAGES.items():
+        unpacked = root.with_name(folder + part)
+        run("dpkg-deb", "--raw-extract", package, unpacked)
+        run("sed", "-i", "-E", control, unpacked / "DEBIAN/control")
+        run("dpkg-deb", "-Znone", "--build", unpacked, root / folder / f"{NAME}{part}.deb")
+
+
+def make_single_package(root):
+    """As releases before 0.4.0 were packaged."""
+    unpacked = root.with_name("single")
+    run("dpkg-deb", "--raw-extract", PACKAGES["-core"], unpacked)
+    run("dpkg-deb", "--extract", PACKAGES["-scale-out"], unpacked)
+    run("sed", "-i", "-E", f"s/^Package:.*/Package: {NAME}/; s/^Version:.*/Version: 0.3.0-1/; /^(Breaks|Replaces):/d",
+        unpacked / "DEBIAN/control")
+    run("dpkg-deb", "-Znone", "--build", unpacked, root / "single.deb")
 
 
 def lintian_finds_no_error(_):
@@ -60,26 +74,32 @@ def the_archive_describes_itself(_):
 
 
 def the_tour_runs_and_survives_a_package_upgrade(test):
+    """It begins with the core alone."""
     if os.geteuid() != 0:
         test.skip("needs root")
     root = test.directory() / "root"
     install_as_the_container_does(root)
     assert not [name for name in ("cc", "c++", "make", "git") if (root / "usr/bin" / name).exists()]
-    make_next_revision(root)
+    assert not [*root.glob("usr/**/pgquorum_sharding.so")]
+    repack(root, "next", r"/^Version:/s/$/+next/; s/(pgquorum-[a-z-]+ \(= [^)]*)/\1+next/g")
+    make_single_package(root)
     tour = steps()
     output = inside(root, "".join([
         "ls -L /usr/share/man/man1/pgquorum.1.gz /usr/share/bash-completion/completions/pgquorum"
         " /lib/systemd/system/pgquorum-node-15@.service /usr/share/doc/postgresql-15-pgquorum/examples/haproxy\n",
         as_postgres("".join(tour[number] for number in range(1, 7)) + "head -n 3 node?/postmaster.pid >before"),
-        "dpkg --install /next.deb\n",
+        "dpkg --install /next/*.deb\n",
         as_postgres(RESUME + """head -n 3 node?/postmaster.pid | cmp - before
             psql "$url" -c "INSERT INTO notes VALUES ('after the upgrade')"
             pgquorum cluster restart --data node1
             await_healthy
-            psql "$url" -c 'TABLE notes'
+            psql "$url" -c 'TABLE notes' -c 'SELECT crdt.pn_counter(4711)::bigint'
             """ + tour[7]),
-        "dpkg --purge postgresql-15-pgquorum\n"]), "--net")
-    assert output.count("still here") == 2 and "after the upgrade" in output, output
+        f"dpkg --purge {NAME}{{,-core,-scale-out}}\n",
+        "dpkg --install /single.deb\napt-get install -y --no-install-recommends /next/*.deb\n",
+        "pgquorum --version\nls /usr/lib/postgresql/15/lib/pgquorum_sharding.so\n",
+        f"dpkg --purge {NAME}{{,-core,-scale-out}}\n"]), "--net")
+    assert output.count("still here") == 2 and "after the upgrade" in output and " 4711" in output, output
     assert not [*root.glob("usr/**/*pgquorum*")]
 
 
