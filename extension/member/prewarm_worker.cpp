@@ -156,5 +156,5 @@ void PrewarmMain(dsm_handle handle) {
 
 PGQUORUM_EXPORT void pgquorum_prewarm_main(Datum);
 void pgquorum_prewarm_main(Datum handle) {
-  pgquorum::pg::Entry([&] { pgquorum::hooks::PrewarmMain(DatumGetUInt32(handle)); });
+  pgquorum::pg::Entry([&] { pgquorum::member::PrewarmMain(DatumGetUInt32(handle)); });
 }

@@ -100,4 +100,4 @@ void AttachReplication(bool /*member*/) {
 }  // namespace
 }  // namespace pgquorum::replication::server
 
-PGQUORUM_MODULE(pgquorum::hooks::AttachReplication);
+PGQUORUM_MODULE(pgquorum::replication::server::AttachReplication);

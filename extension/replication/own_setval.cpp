@@ -48,7 +48,7 @@ PGQUORUM_FUNCTION(pgquorum_setval) {
   const int64 value = PG_GETARG_INT64(1);
   const bool called = PG_NARGS() < 3 || PG_GETARG_BOOL(2);
   InvokeFunctionExecuteHook(F_SETVAL_REGCLASS_INT8);  // a router must learn of the new currval()
-  if (!own_setval::MovesSpreadSequence(sequence)) {
+  if (!replication::server::own_setval::MovesSpreadSequence(sequence)) {
     return OidFunctionCall3(F_SETVAL_REGCLASS_INT8_BOOL, ObjectIdGetDatum(sequence),
                             Int64GetDatum(value), BoolGetDatum(called));
   }

@@ -130,4 +130,4 @@ void AttachRouter(bool member) {
 }  // namespace
 }  // namespace pgquorum::router::server
 
-PGQUORUM_MODULE(pgquorum::hooks::AttachRouter, pgquorum::hooks::CheckSequenceTable);
+PGQUORUM_MODULE(pgquorum::router::server::AttachRouter, pgquorum::hooks::CheckSequenceTable);

@@ -255,4 +255,4 @@ void AttachFusion(bool member) {
 }  // namespace
 }  // namespace pgquorum::fusion::server
 
-PGQUORUM_MODULE(pgquorum::hooks::AttachFusion);
+PGQUORUM_MODULE(pgquorum::fusion::server::AttachFusion);

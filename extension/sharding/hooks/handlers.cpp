@@ -299,7 +299,6 @@ const ModuleHooks* CoordinatorModule() {
 namespace {
 
 void AttachSharding(bool member) {
-  using ModuleHooks;
   *find_rendezvous_variable(kModule) = &g_bridge;
   g_parallel_workers = compat::FindSetting("pgquorum.parallel_workers");
   hooks::Handlers handlers = {};
@@ -357,4 +356,4 @@ void AttachSharding(bool member) {
 }  // namespace
 }  // namespace pgquorum::sharding
 
-PGQUORUM_MODULE(pgquorum::hooks::AttachSharding);
+PGQUORUM_MODULE(pgquorum::sharding::AttachSharding);
