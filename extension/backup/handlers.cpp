@@ -5,15 +5,22 @@ extern "C" {
 #include "tcop/tcopprot.h"
 }
 
+#include "backup/fusion_session.h"
 #include "extension/backup/backup_calls.h"
 
 namespace pgquorum::backup::server {
 
 hooks::Handlers BackupHandlers() {
   hooks::Handlers handlers = {};
-  handlers.after_analysis = [](ParseState* state, Query* query) {
-    if (state->p_sourcetext == debug_query_string) {
-      RedirectBackupCalls(*query);
+  handlers.login = [](const hooks::Login& login) {
+    if (login.HasOption(kFusionSessionSetting)) {
+      hooks::Handlers session = {};
+      session.after_analysis = [](ParseState* state, Query* query) {
+        if (state->p_sourcetext == debug_query_string) {
+          RedirectBackupCalls(*query);
+        }
+      };
+      hooks::Attach(hooks::Part::kBackup, session);
     }
   };
   return handlers;

@@ -18,7 +18,7 @@ void RestrictLogin(const hooks::Login& login) {
   if (login.authenticated && !login.routed) {
     replication_login::Prepare(login.port);
   }
-  if (login.authenticated) {
+  if (login.authenticated && XLogLogicalInfoActive()) {
     replication_login::RestrictDecoding(login.port);
   }
 }

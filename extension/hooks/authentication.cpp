@@ -47,6 +47,10 @@ bool OnServerEncoding(char** value, void** extra, GucSource source) {
 
 }  // namespace
 
+bool Login::HasOption(const char* text) const {
+  return port.cmdline_options != nullptr && strstr(port.cmdline_options, text) != nullptr;
+}
+
 void InstallAuthentication() {
   if (BecomesHandled<&Handlers::identify, &Handlers::login>()) {
     g_next = std::exchange(ClientAuthentication_hook, OnAuthentication);

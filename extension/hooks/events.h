@@ -32,6 +32,9 @@ struct Login {
   bool authenticated;
   // A router has logged in on behalf of a client.
   bool routed = false;
+
+  // Whether the `options` of the startup packet contain the text.
+  bool HasOption(const char* text) const;
 };
 
 struct QueryStart {

@@ -43,7 +43,8 @@ void OrderSessions() {
   ORDER(before_redo, kMember);
   ORDER(before_replay, kFusion, kRouter);  // Replay does not wait for a lock that it skips.
   ORDER(identify, kModules, kRouter);
-  ORDER(login, kMember, kGuards, kModules);  // A refused login needs no restrictions.
+  // A refused login needs no restrictions.
+  ORDER(login, kMember, kGuards, kModules, kBackup);
   ORDER(open_database, kModules, kGuards, kSettings);
   ORDER(report, kApi, kSettings, kRouter);  // Secrets are removed from what is left.
   ORDER(admit, kModules, kMember, kGuards, kSettings);

@@ -12,7 +12,9 @@ extern "C" {
 #include "storage/latch.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
+#include "utils/catcache.h"
 #include "utils/guc.h"
+#include "utils/syscache.h"
 }
 
 #include "backup/archive/task.h"
@@ -59,9 +61,19 @@ bool MayMonitor(Oid user) {
   return shmem::Attach()->boot.mode != shared::Mode::kClosed && IsMonitor(user);
 }
 
+// An application's role often has no memberships, which one look into the catalog shows.
+bool IsOperatorOrMonitor(const char* user) {
+  const Oid role = get_role_oid(user, true);
+  CatCList* memberships = SearchSysCacheList1(AUTHMEMMEMROLE, ObjectIdGetDatum(role));
+  const bool is_plain = memberships->n_members == 0 && !superuser_arg(role) &&
+                        !std::string_view(user).starts_with("pgquorum_");
+  ReleaseSysCacheList(memberships);
+  return !is_plain && (IsPrivileged(user) || IsMonitor(role));
+}
+
 // Operators and monitoring still get in: they have to see the node, and to end the refusal.
 void RefuseIfOutOfService(shared::Root* root, const char* user) {
-  const bool exempt = IsPrivileged(user) || IsMonitor(get_role_oid(user, true));
+  const bool exempt = IsOperatorOrMonitor(user);
   // Announced before the refusals are read: whoever sets one then finds this session.
   root->processes()[compat::MyProcNumber()].client_pid.store(exempt || am_walsender ? 0
                                                                                     : MyProcPid);
@@ -93,10 +105,11 @@ void Refuse(shared::Root* root, int level) {
                    closed ? "" : ", and members of pgquorum_monitor to the system views")));
 }
 
-void CheckAdmitted(const char* user, bool may_monitor) {
+void CheckAdmitted(const char* user, bool admits_monitors) {
   shared::Root* root = shmem::Attach();
   RefuseIfOutOfService(root, user);
-  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user) && !may_monitor) {
+  if (AdministratorsOnly(root) && !am_walsender && !IsPrivileged(user) &&
+      !(admits_monitors && MayMonitor(get_role_oid(user, true)))) {
     Refuse(root, FATAL);
   }
 }
@@ -364,7 +377,7 @@ void CheckLogin(const char* user) {
                     errmsg("this host name is reserved for connections of %s", kReplicator),
                     errhint("Connect by the server's address, or by its name in lower case.")));
   }
-  CheckAdmitted(user, MayMonitor(get_role_oid(user, true)));
+  CheckAdmitted(user, true);
   if (strcmp(user, kReplicator) == 0 && MyProcPort != nullptr) {
     if (!member::partner_guard::Admit(*MyProcPort)) {
       CheckNodeCertificate(root, *MyProcPort);

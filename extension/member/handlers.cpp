@@ -13,6 +13,7 @@ extern "C" {
 
 #include "extension/boot/archive_module.h"
 #include "extension/boot/boot.h"
+#include "extension/boot/rewind.h"
 #include "extension/member/access_mode.h"
 #include "extension/member/look_alikes.h"
 #include "extension/member/admission.h"
@@ -83,11 +84,15 @@ void AdmitLogin(const hooks::Login& login) {
   if (login.authenticated && strcmp(login.port.user_name, "pgquorum_replicator") == 0) {
     pg::SetAtLogin("session_preload_libraries", "", PGC_SUSET);
   }
-  const char* options = login.port.cmdline_options != nullptr ? login.port.cmdline_options : "";
-  if (strstr(options, pinned::kOwnLogin) != nullptr) {
+  if (login.HasOption(pinned::kOwnLogin)) {
     PinServerSettings();
-  } else if (strstr(options, pinned::kCommandMark) != nullptr) {
+  } else if (login.HasOption(pinned::kCommandMark)) {
     pg::IgnoreReadOnlyDefault();
+  }
+  if (login.HasOption(boot::kFirstSegmentSetting)) {
+    hooks::Handlers handlers = {};
+    handlers.after_analysis = FilterRewindListing;
+    hooks::Attach(hooks::Part::kMember, handlers);
   }
 }
 
@@ -214,7 +219,6 @@ hooks::Handlers MemberHandlers(bool member) {
   handlers.create_memory = CreateMemberMemory;
   handlers.login = AdmitLogin;
   handlers.admit = admission::CheckStatement;
-  handlers.after_analysis = FilterRewindListing;
   handlers.before_plan = [](Query*& query, const char*) { leader_alias::Resolve(query); };
   handlers.before_query = GateQuery;
   handlers.run_query = [](hooks::RunQuery next, hooks::QueryRun run) {

@@ -104,8 +104,9 @@ def look_alikes_are_not_taken_for_the_extension(test, server):
             assert "does not have the pgquorum extension" in refusal, refusal
         asked = f"SELECT pgquorum_internal.ask_site('{shop.address}', 'SELECT system.version()')"
         assert "is not pgquorum's" in str(error_of(postgres.admin, asked))
-        backup = "SET pgquorum_backup.fusion = on; SELECT * FROM pg_catalog.pg_backup_start('b', true)"
-        assert error_of(shop.admin, backup).pgcode == "55000"
+        backup_job = traps.database(psycopg2.extensions.make_dsn(shop.address, options="-c pgquorum_backup.fusion=on"),
+                                    server.nodes["node1"].log)
+        assert error_of(backup_job.admin, "SELECT * FROM pg_catalog.pg_backup_start('b', true)").pgcode == "55000"
         run(bindir() / "pg_dump", "-s", "-n", "crdt", "-t", "system.cluster_health", shop.address,
             env={"PGOPTIONS": "-c pgquorum_link.internal=on"})  # as under pgquorum cluster upgrade
 

@@ -11,7 +11,7 @@ from pgquorum_tap.cluster import NOT_YET
 from pgquorum_tap.routing import Routed
 
 WHERE = "SELECT current_setting('port')"
-ORDER = {"after_analysis": "backup member router", "before_plan": "modules api router guards member",
+ORDER = {"after_analysis": "router", "before_plan": "modules api router guards member",
          "before_query": "modules api settings router member replication", "after_utility": "settings router member",
          "check_commit": "replication router sharding", "end_transaction": "replication member router sharding"}
 
