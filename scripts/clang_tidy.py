@@ -18,6 +18,8 @@ OWN_MODULES = ("bgworkers/", "extension/backup/", "extension/crdt/", "extension/
                "extension/router/", "extension/sharding/", "router/program/")
 FUZZER = "LLVMFuzzerTestOneInput"
 WORK = lintlib.ROOT / os.environ.get("BUILD", "build") / "clang-tidy"
+# Beside the compiler's cache, so that it serves every checkout.
+PASSED = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "pgquorum" / "clang-tidy"
 
 
 def output_of(*command: object) -> str:
@@ -83,13 +85,20 @@ def unit_text(batch: list[str]) -> str:
     return "".join(f'#undef {FUZZER}\n#define {FUZZER} Fuzzer{number}\n#include "{name}"\n' for number, name in enumerate(names))
 
 
+@functools.cache
+def tool_versions() -> str:
+    """The headers of these packages are not read for a fingerprint."""
+    return output_of("dpkg-query", "--show", PROGRAM, "postgresql-server-dev-15", "libstdc++-*-dev")
+
+
 def check_batch(batch: list[str], names: list[str], flags: list[str]) -> subprocess.CompletedProcess[str] | None:
     inputs = with_includes(batch)
     checked = [name for name in names if lintlib.ROOT / name in inputs]
-    verdict_depends_on = [repr((PROGRAM, batch, checked, flags)).encode(), *(path.read_bytes() for path in (CONFIG, *inputs))]
+    invocation = repr((tool_versions(), batch, checked, flags)).replace(str(WORK), "")
+    verdict_depends_on = [invocation.encode(), *(path.read_bytes() for path in (CONFIG, *inputs))]
     fingerprint = hashlib.sha256(b"\0".join(verdict_depends_on)).hexdigest()
     unit = WORK / f"{fingerprint}.cpp"
-    passed = unit.with_suffix(".passed")
+    passed = PASSED / fingerprint
     if passed.exists():
         return None
     unit.write_text(unit_text(batch))
@@ -103,7 +112,8 @@ def check_batch(batch: list[str], names: list[str], flags: list[str]) -> subproc
 
 def run(names: list[str]) -> list[subprocess.CompletedProcess[str]]:
     """The runs that were needed."""
-    WORK.mkdir(parents=True, exist_ok=True)
+    for folder in (WORK, PASSED):
+        folder.mkdir(parents=True, exist_ok=True)
     flags = compiler_flags()
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         return [result for result in pool.map(lambda batch: check_batch(batch, names, flags), batches(roots(names))) if result]
