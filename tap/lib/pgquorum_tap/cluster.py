@@ -14,7 +14,7 @@ import subprocess
 
 import psycopg2
 
-from . import established, logins
+from . import established, logins, scratch
 from .ports import free_ports
 from .waiting import TimedOut, wait_for
 
@@ -103,7 +103,7 @@ class Cluster:
     def __init__(self, nodes=3, network=None, supervise=False, settings=None, directory=None, port=None, timeout=120,
                  witness=False, fusion=False, standby_of=None):
         self.name = f"cluster{next(_numbers)}"
-        self.directory = pathlib.Path(directory or f"/tmp/pgquorum-tap-{os.getpid()}-{self.name}")
+        self.directory = pathlib.Path(directory or scratch.path(self.name))
         self.network = network
         self.size = nodes
         self._port = port

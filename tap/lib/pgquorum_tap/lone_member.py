@@ -11,6 +11,7 @@ import subprocess
 
 import psycopg2
 
+from . import scratch
 from .ports import free_ports
 
 FUNCTIONS = """
@@ -127,7 +128,7 @@ def template():
     """A standalone server's data directory with the extension and the functions, made once for all tests of a file."""
     global _template
     if _template is None:
-        root = pathlib.Path(f"/tmp/pgquorum-tap-{os.getpid()}-template")
+        root = scratch.path("template")
         root.mkdir(mode=0o755)
         atexit.register(shutil.rmtree, root, ignore_errors=True)
         (root / "lib").mkdir()

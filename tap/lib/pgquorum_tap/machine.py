@@ -8,6 +8,7 @@ import tempfile
 
 import psycopg2
 
+from . import scratch
 from .cluster import bindir, is_debians_server, pgquorum, run
 from .ports import free_ports
 from .tap import Unfit
@@ -51,7 +52,7 @@ def enter_private_mounts():
 class Machine:
     def __init__(self, test, name="node1"):
         self.name = name
-        self.home = pathlib.Path(tempfile.mkdtemp(prefix=f"pgquorum-tap-{os.getpid()}-", dir="/tmp"))
+        self.home = pathlib.Path(tempfile.mkdtemp(prefix=scratch.path("").name, dir=scratch.ROOT))
         self.home.chmod(0o755)
         test.on_end(run, "rm", "-rf", self.home)
         run("chown", ACCOUNT, self.home)

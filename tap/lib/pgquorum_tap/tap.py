@@ -26,6 +26,7 @@ import sys
 import time
 import traceback
 
+from . import scratch
 from .cluster import Cluster, is_debians_server
 from .isolation import enter_own_network, missing_for_bridges
 from .network import Network
@@ -75,7 +76,7 @@ class Test:
 
     def directory(self):
         """A private directory, removed at the end, that servers may use."""
-        path = pathlib.Path(f"/tmp/pgquorum-tap-{os.getpid()}-{self.name}")
+        path = scratch.path(self.name)
         path.mkdir(mode=0o755)
         self._stack.callback(shutil.rmtree, path, ignore_errors=True)
         return path
@@ -138,7 +139,7 @@ class _Shared:
 def _check_server_assertions():
     """A server with --enable-cassert restarts after a failed assertion, and a test of faults may not notice."""
     for pattern in ("*.log", "*/*.log"):
-        for log in pathlib.Path("/tmp").glob(f"pgquorum-tap-{os.getpid()}-*/{pattern}"):
+        for log in scratch.ROOT.glob(f"{scratch.path('*').name}/{pattern}"):
             with contextlib.suppress(OSError):
                 traps = re.findall(r"^TRAP: .*", log.read_text(errors="replace"), re.M)
                 assert not traps, f"{log}: {traps[0]}"
