@@ -6,7 +6,7 @@ option(PGQUORUM_WERROR "Warnings are errors (CI sets it)" OFF)
 option(PGQUORUM_PURE_ONLY "Build the pure rooms and their tests alone (sanitizer builds)" OFF)
 option(PGQUORUM_UNITY "Compile files in batches; OFF shows a missing include" ON)
 option(PGQUORUM_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
-set(PGQUORUM_OPTIMIZE 2 CACHE STRING "Level of optimization; demos and tests use 1, which compiles faster")
+set(PGQUORUM_OPTIMIZE 2 CACHE STRING "Level of optimization; tests use 1 and the demo 0, which compile faster")
 set(PGQUORUM_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 set(PG_CONFIG "/usr/lib/postgresql/15/bin/pg_config" CACHE FILEPATH "pg_config of the server to build for")
 

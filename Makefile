@@ -4,7 +4,7 @@
 #   make demo       a cluster that survives its primary's death
 #   make help       all verbs
 PG_CONFIG ?= /usr/lib/postgresql/15/bin/pg_config
-# What is installed or measured is fully optimized, in a folder of its own. Demos and tests compile faster at -O1.
+# What is installed or measured is fully optimized, in a folder of its own. Tests compile faster at -O1.
 ifneq ($(filter all product install install-files uninstall installcheck bench-%,$(or $(MAKECMDGOALS),all)),)
 BUILD ?= build-optimized
 OPTIMIZE ?= 2
@@ -45,7 +45,7 @@ deps:
 
 .PHONY: clean
 clean:
-	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized asan tsan fuzz unit sim cassert sanitized 15 $(VERSIONS))
+	rm -rf $(BUILD) $(addprefix $(BUILD)-,optimized demo asan tsan fuzz unit sim cassert sanitized 15 $(VERSIONS))
 
 # ---- install -------------------------------------------------------------------------------
 # `make install` into the server of PG_CONFIG; `make temp-install` into a copy of the server tree below
@@ -127,13 +127,17 @@ docs:
 
 # ---- demo -----------------------------------------------------------------------------------------
 .PHONY: demo demo-down
+# It builds only what it runs, and without optimization, which would take longer than the demo.
 demo:
 	@scripts/install-deps demo
-	@$(MAKE) --no-print-directory temp-install
-	@scripts/demo $(BUILD)
+	@$(MAKE) --no-print-directory configure BUILD=$(BUILD)-demo OPTIMIZE=0
+	@scripts/compile $(BUILD)-demo $(JOBS) pgquorum pgquorum_worker pgquorum_flashback pgquorum_gateway pgquorum_cli \
+		pgquorum_router pgquorum_router_module
+	@ONLY_BUILT=yes scripts/temp-install "$(PG_CONFIG)" "$(BUILD)-demo"
+	@scripts/demo $(BUILD)-demo
 
 demo-down:
-	@scripts/demo $(BUILD) --down
+	@scripts/demo $(BUILD)-demo --down
 
 .PHONY: help
 help:

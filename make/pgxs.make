@@ -6,6 +6,10 @@ MODULES += pgquorum_router pgquorum_fusion pgquorum_replication_hooks pgquorum_c
 MODULES += $(basename $(wildcard pgquorum_gateway.so pgquorum_monitor.so))
 DATA = $(wildcard pgquorum--*.sql)
 SCRIPTS = pgquorum pgquorum-router pgquorum-vip
+ifdef ONLY_BUILT
+MODULES := $(foreach module,$(MODULES),$(if $(realpath $(module).so),$(module)))
+SCRIPTS := $(foreach script,$(SCRIPTS),$(if $(realpath $(script)),$(script)))
+endif
 
 REGRESS = $(shell sed -n 's/^test: //p' $(SOURCE)/regress/schedule.d/*)
 REGRESS_OPTS = --inputdir=$(SOURCE)/regress --load-extension=pgquorum --dbname=regression
