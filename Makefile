@@ -127,10 +127,10 @@ docs:
 
 # ---- demo -----------------------------------------------------------------------------------------
 .PHONY: demo demo-down
-# It builds only what it runs, and without optimization, which would take longer than the demo.
+# It builds only what it runs, without optimization and in large batches, because nobody edits that build.
 demo:
 	@scripts/install-deps demo
-	@$(MAKE) --no-print-directory configure BUILD=$(BUILD)-demo OPTIMIZE=0
+	@BATCH_SIZE=80 $(MAKE) --no-print-directory configure BUILD=$(BUILD)-demo OPTIMIZE=0
 	@scripts/compile $(BUILD)-demo $(JOBS) pgquorum pgquorum_worker pgquorum_flashback pgquorum_gateway pgquorum_cli \
 		pgquorum_router pgquorum_router_module
 	@ONLY_BUILT=yes scripts/temp-install "$(PG_CONFIG)" "$(BUILD)-demo"

@@ -113,9 +113,10 @@ struct Handlers {
   // A utility statement has come. A handler that carries it out returns true, and no other sees it.
   bool (*take_utility)(Node*);
   // A handler may name PlannedStmts that run in its place. Each then gets the next four events.
+  // Transaction control gets neither this event nor the next two.
   void (*expand_utility)(PlannedStmt*, List*& parts);
   void (*rewrite_utility)(pg::UtilityCall&);
-  // Transaction control does not get this event. True means the same as for take_utility.
+  // True means the same as for take_utility.
   bool (*before_utility)(pg::UtilityCall&);
   void (*run_utility)(RunUtility next, pg::UtilityCall);
   void (*after_utility)(Node*);
@@ -209,21 +210,25 @@ template <auto kEvent>
 }
 
 // Calls the handlers until one returns true. A module that one of them loads gets the event too, if
-// its place comes later. This function and the next two hold the error boundary.
+// its place comes later. The caller holds the error boundary, which several events may share.
+template <auto kEvent, typename... Arguments>
+[[gnu::always_inline]] inline bool CallHandlers(Arguments&&... arguments) {
+  for (unsigned place = FirstPlaceFrom<kEvent>(0); place != Chain::kEnd;
+       place = FirstPlaceFrom<kEvent>(place + 1)) {
+    const auto handler = HandlerAt<kEvent>(place);
+    if constexpr (std::is_void_v<decltype(handler(arguments...))>) {
+      handler(arguments...);
+    } else if (handler(arguments...)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+// The same inside the error boundary, which the next two functions hold too.
 template <auto kEvent, typename... Arguments>
 [[gnu::always_inline]] inline bool Any(Arguments&&... arguments) {
-  return IsHandled<kEvent>() && pg::Entry([&] {
-           for (unsigned place = FirstPlaceFrom<kEvent>(0); place != Chain::kEnd;
-                place = FirstPlaceFrom<kEvent>(place + 1)) {
-             const auto handler = HandlerAt<kEvent>(place);
-             if constexpr (std::is_void_v<decltype(handler(arguments...))>) {
-               handler(arguments...);
-             } else if (handler(arguments...)) {
-               return true;
-             }
-           }
-           return false;
-         });
+  return IsHandled<kEvent>() && pg::Entry([&] { return CallHandlers<kEvent>(arguments...); });
 }
 
 // Calls each handler of an event whose handlers return nothing.

@@ -20,8 +20,10 @@ void StartExecutor(QueryDesc* query, int flags) {
 void OnStart(QueryDesc* query, int flags) {
   const bool runs = (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
   const QueryStart start = {query, runs, runs && Writes(query)};
-  Notify<&Handlers::admit>();
-  Notify<&Handlers::before_query>(start);
+  pg::Entry([&start] {
+    CallHandlers<&Handlers::admit>();
+    CallHandlers<&Handlers::before_query>(start);
+  });
   Around<&Handlers::start_query, StartExecutor>(query, flags);
   if (runs) {
     Notify<&Handlers::after_query_start>(start);

@@ -15,18 +15,23 @@ namespace {
 
 ExecutorCheckPerms_hook_type g_next_check = nullptr;
 
-bool OnCheckPermissions(auto... arguments) {
+void CheckAccesses(List* permissions) {
   ListCell* cell = nullptr;
-  foreach (cell, compat::CheckedPermissions(arguments...)) {
+  foreach (cell, permissions) {
     const auto* entry = static_cast<compat::Permission*>(lfirst(cell));
-    Notify<&Handlers::check_access>(
+    CallHandlers<&Handlers::check_access>(
         entry->relid, OidIsValid(entry->checkAsUser) ? entry->checkAsUser : GetUserId(),
         entry->requiredPerms);
     // SELECT … FOR UPDATE needs ACL_UPDATE too.
     if ((entry->requiredPerms & (ACL_INSERT | ACL_DELETE)) != 0 || entry->updatedCols != nullptr) {
-      Notify<&Handlers::before_table_write>(entry->relid);
+      CallHandlers<&Handlers::before_table_write>(entry->relid);
     }
   }
+}
+
+bool OnCheckPermissions(auto... arguments) {
+  pg::Entry(
+      [permissions = compat::CheckedPermissions(arguments...)] { CheckAccesses(permissions); });
   return g_next_check == nullptr || g_next_check(arguments...);
 }
 

@@ -7,10 +7,12 @@ namespace {
 
 void OnTransaction(XactEvent event, void*) {
   if (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) {
-    Commit commit = {.prepares = event == XACT_EVENT_PRE_PREPARE};
-    Notify<&Handlers::check_commit>(commit);
-    Notify<&Handlers::prepare_commit>(commit);
-    Notify<&Handlers::decide_commit>(commit);
+    pg::Entry([event] {
+      Commit commit = {.prepares = event == XACT_EVENT_PRE_PREPARE};
+      CallHandlers<&Handlers::check_commit>(commit);
+      CallHandlers<&Handlers::prepare_commit>(commit);
+      CallHandlers<&Handlers::decide_commit>(commit);
+    });
   } else if (event != XACT_EVENT_PARALLEL_PRE_COMMIT) {
     Notify<&Handlers::end_transaction>(event);
   }

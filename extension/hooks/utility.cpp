@@ -40,32 +40,23 @@ void RunInServer(pg::UtilityCall call) {
   call.Run();
 }
 
-void DispatchStatement(pg::UtilityCall call) {
-  Notify<&Handlers::rewrite_utility>(call);
-  Node* node = call.statement->utilityStmt;
-  if (!IsA(node, TransactionStmt)) {
-    Notify<&Handlers::admit>();
-    if (Any<&Handlers::before_utility>(call)) {
-      return;
-    }
-  }
+void RunStatement(const pg::UtilityCall& call, Node* node) {
   Around<&Handlers::run_utility, RunInServer>(call);
   Notify<&Handlers::after_utility>(node);
 }
 
-void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
-               ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
-               DestReceiver* dest, QueryCompletion* completion) {
-  RefuseEndlessExecute(statement->utilityStmt);
-  if (Any<&Handlers::take_utility>(statement->utilityStmt)) {
-    return;
+void DispatchStatement(pg::UtilityCall call) {
+  Notify<&Handlers::rewrite_utility>(call);
+  Notify<&Handlers::admit>();
+  Node* node = call.statement->utilityStmt;
+  if (!Any<&Handlers::before_utility>(call)) {
+    RunStatement(call, node);
   }
-  auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
-  pg::UtilityCall call = {next,   statement,   query, read_only_tree, context,
-                          params, environment, dest,  completion};
-  const pg::UtilityCall original = call;
+}
+
+void DispatchParts(pg::UtilityCall call) {
   List* parts = NIL;
-  Notify<&Handlers::expand_utility>(statement, parts);
+  Notify<&Handlers::expand_utility>(call.statement, parts);
   if (parts == NIL) {
     DispatchStatement(call);
   }
@@ -77,7 +68,24 @@ void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
     CommandCounterIncrement();            // the parts of ALTER ROLE change the same row
     call.next = standard_ProcessUtility;  // other libraries see one statement
   }
-  Notify<&Handlers::end_utility>(original);
+}
+
+void OnUtility(PlannedStmt* statement, const char* query, bool read_only_tree,
+               ProcessUtilityContext context, ParamListInfo params, QueryEnvironment* environment,
+               DestReceiver* dest, QueryCompletion* completion) {
+  RefuseEndlessExecute(statement->utilityStmt);
+  if (Any<&Handlers::take_utility>(statement->utilityStmt)) {
+    return;
+  }
+  auto* next = g_next != nullptr ? g_next : standard_ProcessUtility;
+  const pg::UtilityCall call = {next,   statement,   query, read_only_tree, context,
+                                params, environment, dest,  completion};
+  if (IsA(statement->utilityStmt, TransactionStmt)) {
+    RunStatement(call, statement->utilityStmt);
+  } else {
+    DispatchParts(call);
+  }
+  Notify<&Handlers::end_utility>(call);
 }
 
 }  // namespace

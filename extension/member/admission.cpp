@@ -444,7 +444,7 @@ void CheckStatement() {
     g_marked = false;
     SetReadOnly("off");
   }
-  if (IsHeldBack() && !MayMonitor(GetOuterUserId())) {
+  if (unlikely(MayHoldBack()) && IsHeldBack() && !MayMonitor(GetOuterUserId())) {
     RefuseUserData();
   }
 }

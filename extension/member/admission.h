@@ -1,9 +1,20 @@
 // Who may use this node now: at login and, for sessions that were there before, at each statement.
 #pragma once
 
+#include "pgcommon/shared_state.h"
+
 struct Port;
 
 namespace pgquorum::admission {
+
+// The postmaster sets it when it has created the shared memory.
+inline const shared::Gate* g_gate = nullptr;
+
+// Unless this is true, the checks of statements have nothing to refuse.
+inline bool MayHoldBack() {
+  return g_gate == nullptr || g_gate->admit.load(std::memory_order_acquire) ==
+                                  static_cast<uint32_t>(shared::Admit::kAdministrators);
+}
 
 // In ClientAuthentication_hook, after a successful authentication, before the others. A node that
 // has been appointed serves within a fraction of a second: a client that comes meanwhile waits

@@ -51,6 +51,7 @@ void RequestMemberMemory() {
 
 void CreateMemberMemory() {
   boot::InitializeSharedMemory();
+  admission::g_gate = &shmem::Created()->gate;
   bool found = false;
   LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
   void* bytes = ShmemInitStruct(shmem::kStatsName, sizeof(shared::StatsMemory), &found);
@@ -103,7 +104,9 @@ void GateWrites() {
 }
 
 void GateQuery(const hooks::QueryStart& start) {
-  monitor_guard::CheckQuery(start.query->plannedstmt);
+  if (unlikely(admission::MayHoldBack())) {
+    monitor_guard::CheckQuery(start.query->plannedstmt);
+  }
   if (start.writes) {
     GateWrites();
   }
@@ -173,7 +176,7 @@ void GuardSchema(ObjectAccessType access, Oid /*catalog*/, Oid object, int /*par
 
 void GuardObject(ObjectAccessType access, Oid catalog, Oid object, int part) {
   GuardSchema(access, catalog, object, part);
-  if (access == OAT_FUNCTION_EXECUTE) {
+  if (access == OAT_FUNCTION_EXECUTE && unlikely(admission::MayHoldBack())) {
     monitor_guard::CheckFunction(object);
   }
 }

@@ -18,14 +18,18 @@ TimestampTz g_statement = 0;
 TimestampTz g_from = 0;
 TimestampTz g_until = 0;  // 0: there is none
 
+[[gnu::noinline]] shared::LatencyShard& OwnShard() {
+  auto& shards = shmem::AttachStats()->latency;
+  return shards[static_cast<std::size_t>(MyProcPid) % shards.size()];
+}
+
 void Count() {
   if (g_until == 0) {
     return;
   }
   // The time of day may have been set back.
   const auto duration_us = static_cast<uint64_t>(Max(g_until - g_from, 1));
-  auto& shards = shmem::AttachStats()->latency;
-  shared::LatencyShard& shard = shards[static_cast<std::size_t>(MyProcPid) % shards.size()];
+  static shared::LatencyShard& shard = OwnShard();
   shard.buckets[stats::LatencyBucket(duration_us)].fetch_add(1, std::memory_order_relaxed);
   shard.sum_us.fetch_add(duration_us, std::memory_order_relaxed);
   g_from = g_until;
