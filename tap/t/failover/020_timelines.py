@@ -22,6 +22,8 @@ def timeline(cluster, node):
 
 def everybody_has(cluster, what):
     cluster.await_healthy()
+    # A copy that begins while a commit waits for its standby shows that commit only after a later one, also in plain PostgreSQL.
+    cluster.sql("SELECT pg_logical_emit_message(true, 'test', '')")
     cluster.await_caught_up()
     for node in cluster.nodes:
         assert cluster.value("SELECT count(*) FROM t WHERE what = %s", (what,), node) == 1, f"{node} lacks the row"
