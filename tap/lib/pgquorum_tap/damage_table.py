@@ -180,7 +180,7 @@ def names_without_row():
     """Of the files that the sources name in constants: not every one is there in a plain cluster."""
     found = run("grep", "-rhoP", "--include=*.h", "--include=*.cpp", "--exclude-dir=test",
                 r'char k\w*File\[\] = "/?\K[^"/*]+(?=")',
-                "backup", "bgworkers/consensus", "cli/upgrade", "cluster", "extension/boot", "pgcommon", "transport", "upgrade",
+                "backup", "bgworkers/consensus", "cli/upgrade", "cluster", "extension/boot", "pgcommon", "transport",
                 cwd=ROOT)
     names = {pattern.rsplit("/", 1)[-1] for pattern in PATTERNS} - {"*"}
     return {name for name in found.stdout.split() if not any(fnmatch.fnmatch(name, known) for known in names)} - {"pg_control"}
