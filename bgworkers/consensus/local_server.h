@@ -64,7 +64,7 @@ class LocalServer {
   void SetDiskTimeout(failover::TimeNs timeout) { disk_timeout_ = timeout; }
   void SetHealthCheckFailures(int64_t limit) { health_checks_.SetLimit(limit); }
 
-  void SetRoutersBusy(bool busy) { facts_.routers_busy = busy; }
+  void SetRoutersTag(uint64_t tag) { facts_.routers_tag = tag; }
 
   // For this node's report.
   void SetStalled(uint32_t stalled_ms) { facts_.stalled_ms = stalled_ms; }

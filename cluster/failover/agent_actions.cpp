@@ -244,7 +244,8 @@ void Agent::ActPrimary(const Context& c, Out& out) {
     case AgentState::kDraining:
       if (c.facts.checkpoint_tag != c.draining->verb.id.value()) {
         out.push_back(Checkpoint{c.draining->verb.id.value()});
-      } else if (!c.facts.routers_busy && TargetKeepsUp(c.cluster, c.peers, *c.draining)) {
+      } else if (c.facts.routers_tag == c.draining->verb.id.value() &&
+                 TargetKeepsUp(c.cluster, c.peers, *c.draining)) {
         WantClosed(c.facts, out, /*retryable=*/true);
       }
       break;

@@ -87,7 +87,7 @@ struct LocalFacts {
   Timeline checkpointed;           // timeline in the control file's latest checkpoint record
   uint64_t checkpoint_tag = 0;     // tag of the newest Checkpoint action that is complete
   uint32_t commits_in_flight = 0;  // backends between pre-commit and the end of their wait
-  bool routers_busy = false;       // in a switchover: routed transactions may still end in time
+  uint64_t routers_tag = 0;        // the switchover that need not wait for routers any longer
 
   // Rewind and re-clone, from the intent file.
   bool repair_running = false;

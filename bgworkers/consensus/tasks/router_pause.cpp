@@ -54,7 +54,7 @@ class RouterPause : public Task {
                           state.cluster.appointment().node == state.self;
     const bool pools_busy = draining && MustWait(state, switchover_at_);
     const bool listeners_busy = StepSeal(state, !pools_busy);
-    server.SetRoutersBusy(pools_busy || (draining && listeners_busy));
+    server.SetRoutersTag(draining && !pools_busy && !listeners_busy ? request->verb.id.value() : 0);
     if (!draining || !failover::TargetKeepsUp(state.cluster, state.peers, *request)) {
       // Behind a closed gate it lasts until the server restarts.
       switchover_at_ = server.facts().gate_open ? 0 : switchover_at_;

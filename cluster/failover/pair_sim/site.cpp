@@ -49,6 +49,7 @@ struct Executor {
   void operator()(const Checkpoint& a) const {
     facts.checkpointed = facts.history.timeline;
     facts.checkpoint_tag = a.tag;
+    facts.routers_tag = a.tag;
   }
   void operator()(const auto& /*no_effect_here*/) const {}
 };

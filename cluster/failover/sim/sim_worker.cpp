@@ -154,6 +154,7 @@ LocalFacts World::Facts(Node& node) {
   f.marker = pg.marker;
   f.checkpointed = pg.checkpointed;
   f.checkpoint_tag = pg.checkpoint_tag;
+  f.routers_tag = pg.checkpoint_tag;
   f.commits_in_flight = static_cast<uint32_t>(pg.commits.size());
   f.repair_running = node.repair_running;
   f.repair_interrupted = node.repair_interrupted;

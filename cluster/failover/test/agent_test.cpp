@@ -373,6 +373,9 @@ TEST(Agent, SwitchoverDrainsThenHandsOver) {
   EXPECT_FALSE(b.Wants<CloseGate>());  // the checkpoint runs while clients write
   b.facts.checkpoint_tag = 5;
   b.Step();
+  EXPECT_FALSE(b.Wants<CloseGate>());  // nobody has looked at the routers yet
+  b.facts.routers_tag = 5;
+  b.Step();
   ASSERT_TRUE(b.Wants<CloseGate>());
   b.facts.gate_open = false;
   b.facts.commits_in_flight = 1;
