@@ -6,6 +6,8 @@ extern "C" {
 #include "utils/varlena.h"
 }
 
+#include <fcntl.h>
+#include <link.h>
 #include <unistd.h>
 #include <algorithm>
 
@@ -38,9 +40,24 @@ Path PathOf(const Library& library) {
   return path;
 }
 
+bool IsInstalled(const Library& library) {
+  const int file = open(PathOf(library).data(), O_RDONLY | O_CLOEXEC);
+  if (file < 0) {
+    return errno == EMFILE || errno == ENFILE;
+  }
+  // The table of sections is the end of the file.
+  ElfW(Ehdr) header;
+  const bool whole = read(file, &header, sizeof(header)) == sizeof(header) &&
+                     memcmp(header.e_ident, ELFMAG, SELFMAG) == 0 &&
+                     lseek(file, 0, SEEK_END) >= static_cast<off_t>(header.e_shoff) +
+                                                     off_t{header.e_shnum} * header.e_shentsize;
+  close(file);
+  return whole;
+}
+
 const Library* FindMissing(Capability capability) {
   for (const Library& library : kLibraries) {
-    if (library.capability == capability && access(PathOf(library).data(), R_OK) != 0) {
+    if (library.capability == capability && !IsInstalled(library)) {
       return &library;
     }
   }

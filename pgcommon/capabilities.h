@@ -61,6 +61,9 @@ std::optional<Set> Parse(const char* list);
 using Path = std::array<char, MAXPGPATH + NAMEDATALEN>;
 Path PathOf(const Library& library);
 
+// A file that a full disk has cut short is not installed.
+bool IsInstalled(const Library& library);
+
 // The first library of the capability that is not installed; null if it has all.
 const Library* FindMissing(Capability capability);
 

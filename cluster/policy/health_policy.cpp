@@ -238,6 +238,9 @@ HealthVerdict JudgeHealth(const HealthInputs& in) {
   } else if (v.health == Health::kHealthy && failover::IsDrained(in.cluster, in.node)) {
     v.health = Health::kDrained;
     v.reason = "it is drained";
+  } else if (const std::string missing = failover::MissingModules(in.cluster, in.node);
+             v.health == Health::kDegraded && !missing.empty()) {
+    v.reason += "; " + missing;  // It may be why there is no primary to stream from.
   }
   v.score = v.health == Health::kFailed || v.health == Health::kFenced ? 0 : stats::Score(v.parts);
   return v;

@@ -72,6 +72,10 @@ bool Load(const Library& library) {
   if (module.handle != nullptr) {
     return true;
   }
+  // The system's loader would crash at a file that is cut short.
+  if (capabilities::FindMissing(library.capability) != nullptr) {
+    return false;
+  }
   capabilities::Path path;
   snprintf(path.data(), path.size(), "/proc/self/fd/%d", module.pinned_file);
   if (module.pinned_file < 0 || access(path.data(), R_OK) != 0) {
@@ -108,7 +112,7 @@ void ReportUnavailable(const Library& library, int level) {
   } else if (const Library* missing = capabilities::FindMissing(library.capability)) {
     ereport(level, (errcode(ERRCODE_UNDEFINED_FILE),
                     errmsg("capability \"%s\" of pgquorum is not installed on this server", name),
-                    errdetail("File \"$libdir/%s.so\" is missing.", missing->name),
+                    errdetail("File \"$libdir/%s.so\" is missing or incomplete.", missing->name),
                     errhint("Install all modules of pgquorum %s.", kVersion)));
   } else {
     ereport(level,
@@ -133,7 +137,8 @@ void Prepare(bool member) {
   // The setting's check hook has accepted the list.
   g_allowed = capabilities::Parse(guc::capabilities).value_or(capabilities::Set());
   for (const Library& library : kLibraries) {
-    if (library.linkage != Linkage::kSeparate && g_allowed[IndexOf(library.capability)]) {
+    if (library.linkage != Linkage::kSeparate && g_allowed[IndexOf(library.capability)] &&
+        capabilities::IsInstalled(library)) {
       ModuleOf(library).pinned_file =
           open(capabilities::PathOf(library).data(), O_RDONLY | O_CLOEXEC);
     }

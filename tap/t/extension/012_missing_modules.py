@@ -137,6 +137,35 @@ def a_module_that_does_not_fit_the_server_is_refused(test):
         cluster.sql("CREATE TABLE t (id serial); INSERT INTO t DEFAULT VALUES")
 
 
+def a_module_that_is_cut_short_is_missing(test):
+    installation = copy_installation(current_installation(), test.directory())
+    with using(installation):
+        cluster = test.cluster(Sharded, groups=1)
+        cluster.sql("CREATE TABLE t (id int); SELECT system.distribute_table('t', 'id', 2)")
+        for name in ("sharding", "sharding_hooks"):
+            file = pathlib.Path(installation["PGQUORUM_PKGLIBDIR"], f"pgquorum_{name}.so")
+            whole = file.read_bytes()
+            cluster.stop("node1")
+            file.unlink()  # The shard group keeps its own.
+            file.write_bytes(whole[:len(whole) // 2])
+            cluster.start("node1")
+            await_lack(cluster, "node1", "sharding")
+            assert "incomplete" in Session(cluster).fails("TABLE t", "58P01").message_detail
+
+
+def without_a_primary_the_lack_is_still_named(test):
+    cluster = test.cluster(Sharded, nodes=3, groups=1)
+    cluster.sql("CREATE TABLE t (id int); SELECT system.distribute_table('t', 'id', 2)")
+    for node in ("node2", "node3"):
+        restart_with(cluster, node, "")
+        await_lack(cluster, node, "sharding")
+    cluster.kill("node1")
+    wait_for(lambda: "; it lacks a capability" in cluster.value("SELECT reason FROM system.cluster_health WHERE node_id = 'node2'",
+                                                                node="node2"), "the reason stays", errors=NOT_YET)
+    restart_with(cluster, "node2", "all")
+    assert cluster.await_primary() == "node2"
+
+
 def a_site_without_its_module_does_not_diverge(test):
     sites = test.cluster(Sites, own_roles=True).group()
     sites.replicate("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE plain (id int)", "t")
@@ -173,4 +202,5 @@ main(the_core_works_without_the_files_and_takes_them_later, the_update_from_the_
      the_setting_forbids_what_it_does_not_name,
      a_coordinator_without_sharding_is_not_promoted, a_sole_coordinator_without_sharding_keeps_its_schema,
      a_member_without_the_router_is_reported, a_module_that_does_not_fit_the_server_is_refused,
+     a_module_that_is_cut_short_is_missing, without_a_primary_the_lack_is_still_named,
      a_site_without_its_module_does_not_diverge, fusion_tables_outlast_a_start_without_their_module)
