@@ -88,7 +88,7 @@ def a_running_server_loads_its_own_release(test):
         cluster = test.cluster(nodes=2)
         module = f"{installation['PGQUORUM_PKGLIBDIR']}/pgquorum_crdt_types.so"
         session = Session(cluster, "node1")
-        replace_file(module)
+        replace_file(module, cluster.value("SELECT extversion FROM pg_extension WHERE extname = 'pgquorum'"))
         assert session("SELECT crdt.pn_counter(3)::bigint") == [(3,)]
         cluster.stop("node2")
         cluster.start("node2")
@@ -97,10 +97,11 @@ def a_running_server_loads_its_own_release(test):
         assert "Restart it after an upgrade" in error.message_hint, error.message_hint
 
 
-def replace_file(path):
-    """As a package manager does."""
+def replace_file(path, version):
+    """By one of another release, as a package manager does."""
+    content = pathlib.Path(path).read_bytes()
     pathlib.Path(path).unlink()
-    pathlib.Path(path).write_text("of another release")
+    pathlib.Path(path).write_bytes(content.replace(f"{version}\0".encode(), b"9" * len(version) + b"\0"))
 
 
 SHOP = """CREATE TYPE mood AS ENUM ('good');
