@@ -160,8 +160,8 @@ def without_a_primary_the_lack_is_still_named(test):
         restart_with(cluster, node, "")
         await_lack(cluster, node, "sharding")
     cluster.kill("node1")
-    wait_for(lambda: "; it lacks a capability" in cluster.value("SELECT reason FROM system.cluster_health WHERE node_id = 'node2'",
-                                                                node="node2"), "the reason stays", errors=NOT_YET)
+    reason = "SELECT reason FROM system.cluster_health WHERE node_id = 'node2'"
+    wait_for(lambda: "; it lacks a capability" in cluster.value(reason, node="node2"), "the reason stays", errors=NOT_YET)
     restart_with(cluster, "node2", "all")
     assert cluster.await_primary() == "node2"
 
