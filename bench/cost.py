@@ -49,9 +49,12 @@ def processor_seconds(cluster, nodes=None):
     for node in nodes or cluster.nodes:
         postmaster = cluster.postmaster(node)
         seconds["postmaster"] = seconds.get("postmaster", 0) + own_seconds(postmaster)
-        seconds["session"] = seconds.get("session", 0) + ended_seconds(postmaster)
-        for pid, title in children(postmaster).items():
-            seconds[_kind(title)] = seconds.get(_kind(title), 0) + own_seconds(pid)
+        ended = None
+        # A session that ended between the two readings would be in neither, and count whole in the next interval.
+        while ended != (ended := ended_seconds(postmaster)):
+            living = [(_kind(title), own_seconds(pid)) for pid, title in children(postmaster).items()]
+        for kind, used in (("session", ended), *living):
+            seconds[kind] = seconds.get(kind, 0) + used
     return seconds
 
 
