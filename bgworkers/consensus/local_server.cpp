@@ -207,6 +207,10 @@ void LocalServer::RefreshRole(const PostgresFacts& pg) {
   if (facts_.readiness.obstacle.empty()) {
     facts_.readiness.obstacle = failover_slots_.obstacle();
   }
+  if (cannot_fork_) {
+    facts_.readiness.obstacle =
+        "it cannot start a process for a new connection; check its limits of processes and memory";
+  }
   if (step_down_) {
     facts_.readiness.obstacle = "it is being shut down";
   }
@@ -437,7 +441,11 @@ void LocalServer::RefreshHealth(const PostgresFacts& pg, TimeNs now) {
   const ListenerProbe::Result found = probe_.Poll(now, health_checks_.timeout());
   if (health_checks_.waiting() && found != ListenerProbe::Result::kPending) {
     // A server that does not accept sessions yet refuses by protocol, which counts as alive.
-    const bool answered = found == ListenerProbe::Result::kAlive;
+    // At a limit of processes, a failover would end the sessions that still work, and their pools
+    // would fill the next primary alike.
+    cannot_fork_ = found == ListenerProbe::Result::kCannotFork;
+    const bool answered =
+        found == ListenerProbe::Result::kAlive || (cannot_fork_ && pg.client_backends > 0);
     if (!answered && facts_.listener_ok) {
       ereport(LOG, (errmsg("pgquorum: a health check failed: %s", probe_.error().c_str())));
     }

@@ -190,6 +190,7 @@ class LocalServer {
   HealthChecks health_checks_;
   failover::TimeNs process_look_at_ = 0;
   bool postmaster_stopped_ = false;
+  bool cannot_fork_ = false;
 
   StreamJudge stream_judge_;
   Lsn upstream_floor_;

@@ -30,7 +30,7 @@ class ListenerProbe {
   ListenerProbe(const ListenerProbe&) = delete;
   ListenerProbe& operator=(const ListenerProbe&) = delete;
 
-  enum class Result : uint8_t { kIdle, kPending, kAlive, kDead };
+  enum class Result : uint8_t { kIdle, kPending, kAlive, kCannotFork, kDead };
 
   // Begins an exchange through the first Unix socket directory (else TCP to the loopback address or
   // the first listen address). Asks whether the server speaks TLS: the postmaster must accept and

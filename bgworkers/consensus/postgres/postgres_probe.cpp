@@ -172,7 +172,8 @@ ListenerProbe::Result ListenerProbe::Poll(int64_t now_ns, int64_t timeout_ns) {
   }
   if (!sent_) {
     const uint32_t request[2] = {htonl(8), htonl(NEGOTIATE_SSL_CODE)};
-    if (send(fd_, request, sizeof request, MSG_NOSIGNAL) != sizeof request) {
+    // A postmaster that cannot fork may have answered and closed the connection already.
+    if (send(fd_, request, sizeof request, MSG_NOSIGNAL) != sizeof request && errno != EPIPE) {
       return Finish(Result::kDead, "send: " + identity::ErrnoText(errno));
     }
     sent_ = true;
@@ -180,9 +181,10 @@ ListenerProbe::Result ListenerProbe::Poll(int64_t now_ns, int64_t timeout_ns) {
   char answer = 0;
   const ssize_t n = recv(fd_, &answer, 1, MSG_DONTWAIT);
   if (n == 1) {
-    // 'S' or 'N'; an 'E'rror ("too many clients", "starting up") is an answer of a live postmaster
-    // too.
-    return Finish(Result::kAlive, "");
+    // A new process answers 'S' or 'N', even if it will refuse the client. Only the postmaster
+    // itself sends an error this early.
+    return answer == 'E' ? Finish(Result::kCannotFork, "the server could not start a process")
+                         : Finish(Result::kAlive, "");
   }
   if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
     return result_;

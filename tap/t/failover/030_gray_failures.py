@@ -110,5 +110,24 @@ def a_smart_shutdown_hands_over(_, cluster):
     cluster.await_healthy()
 
 
-main(a_primary_that_admits_no_member_is_replaced, it_stays_without_a_proven_successor,
-     a_typo_on_one_standby_does_not_hold_up_the_other, a_smart_shutdown_hands_over, shared=three_nodes)
+def a_primary_that_cannot_fork_stays_only_for_its_sessions(_, cluster):
+    primary, other, _ = ready(cluster)
+    postmaster = cluster.postmaster(primary)
+    limit = ("prlimit", "--pid", postmaster)
+    before = as_account(*limit, "--nproc", "--noheadings", "--output", "SOFT").stdout.strip()
+    reason = "SELECT reason FROM system.cluster_health WHERE node_id = %s AND status = 'degraded' AND role = 'primary'"
+    with contextlib.closing(cluster.admin(primary)) as session:
+        as_account(*limit, "--nproc=1:")
+        wait_for(lambda: "cannot start a process" in str(cluster.sql(reason, (primary,), other)), "it is degraded")
+        session.cursor().execute("INSERT INTO t VALUES (2)")
+    wait_for(lambda: cluster.health(other)[primary][0] != "primary", "it is replaced", errors=NOT_YET)
+    as_account(*limit, f"--nproc={before}:")
+    cluster.await_primary(other_than=primary)
+    cluster.kill(primary)
+    cluster.start(primary)
+    cluster.await_healthy()
+
+
+main(a_primary_that_cannot_fork_stays_only_for_its_sessions, a_primary_that_admits_no_member_is_replaced,
+     it_stays_without_a_proven_successor, a_typo_on_one_standby_does_not_hold_up_the_other,
+     a_smart_shutdown_hands_over, shared=three_nodes)
