@@ -409,8 +409,16 @@ void FactGatherer::GatherDisk() {
   }
   disk_read_at_ = facts_.gathered_at_ns;
   facts_.wal_free_bytes = uint64_t{fs.f_bavail} * fs.f_frsize;
+  const uint64_t needed = 2 * static_cast<uint64_t>(wal_segment_size);
+  // Temporary files go with their query, and at a crash, so they count as room. A file system frees
+  // their blocks a while after their names.
+  constexpr int64_t kFreeingTimeNs = 6'000'000'000;
+  const uint64_t temporary = facts_.wal_free_bytes < needed ? TemporaryBytesBesideWal(".") : 0;
+  if (temporary > 0 && facts_.wal_free_bytes + temporary >= needed) {
+    room_expected_until_ = disk_read_at_ + kFreeingTimeNs;
+  }
   facts_.wal_writable = (fs.f_flag & ST_RDONLY) == 0 &&
-                        facts_.wal_free_bytes >= 2 * static_cast<uint64_t>(wal_segment_size);
+                        (facts_.wal_free_bytes >= needed || disk_read_at_ < room_expected_until_);
 }
 
 }  // namespace pgquorum::consensus

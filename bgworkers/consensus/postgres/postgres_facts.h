@@ -176,6 +176,7 @@ class FactGatherer {
   int64_t backends_read_at_ = 0;
   int64_t control_read_at_ = 0;
   int64_t disk_read_at_ = 0;
+  int64_t room_expected_until_ = 0;
   int64_t timelines_read_at_ = 0;
   int64_t segments_read_at_ = 0;
   Timeline history_of_;

@@ -2,6 +2,8 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <glob.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -102,6 +104,29 @@ Result<int> HandOverSpareSegments(const std::string& data_directory, uint64_t la
     ++renamed;
   }
   return renamed;
+}
+
+uint64_t TemporaryBytesBesideWal(const std::string& data_directory) {
+  constexpr uint64_t kStatBlockBytes = 512;
+  struct stat wal = {};
+  if (stat((data_directory + "/pg_wal").c_str(), &wal) != 0) {
+    return 0;
+  }
+  uint64_t bytes = 0;
+  // A parallel query keeps its files in a directory of their own.
+  for (const char* pattern : {"/base/pgsql_tmp/*", "/base/pgsql_tmp/*/*",
+                              "/pg_tblspc/*/*/pgsql_tmp/*", "/pg_tblspc/*/*/pgsql_tmp/*/*"}) {
+    glob_t found = {};
+    const bool listed = glob((data_directory + pattern).c_str(), GLOB_NOSORT, nullptr, &found) == 0;
+    for (std::size_t i = 0; listed && i < found.gl_pathc; ++i) {
+      struct stat file = {};
+      if (stat(found.gl_pathv[i], &file) == 0 && file.st_dev == wal.st_dev) {
+        bytes += static_cast<uint64_t>(file.st_blocks) * kStatBlockBytes;
+      }
+    }
+    globfree(&found);
+  }
+  return bytes;
 }
 
 void WriteOutNewSegment(const std::string& data_directory, int32_t pid) {

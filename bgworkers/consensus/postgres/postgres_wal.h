@@ -28,6 +28,9 @@ Result<uint64_t> OldestSegment(const std::string& data_directory, uint64_t newes
 Result<int> HandOverSpareSegments(const std::string& data_directory, uint64_t last_used,
                                   failover::Timeline next, uint32_t segment_size);
 
+// The space that queries' temporary files take on the file system of pg_wal.
+uint64_t TemporaryBytesBesideWal(const std::string& data_directory);
+
 // Starts to write out the segment that process `pid` is making, if there is one, so that less is
 // left for that process's own flush.
 void WriteOutNewSegment(const std::string& data_directory, int32_t pid);

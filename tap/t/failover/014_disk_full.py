@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A full disk: the primary's WAL, a standby's state directory. Small file systems in memory stand in for the disks. And a
 lost one: every access to it is an error. And one that cannot hold a new copy beside the old content."""
+import contextlib
 import os
 import re
 import shutil
@@ -54,6 +55,16 @@ def wal_on_a_disk_of_its_own(test, cluster, node, megabytes):
     return disk
 
 
+def onto_a_small_disk(test, cluster, node, spare_mb):
+    """Moves the data directory of a stopped node."""
+    data, kept = cluster.nodes[node].data, cluster.directory / f"{node}.kept"
+    used_mb = int(run("du", "-sm", data).stdout.split()[0])
+    data.rename(kept)
+    mount(test, cluster, data, used_mb + spare_mb)
+    run("cp", "-a", f"{kept}/.", data)
+    shutil.rmtree(kept)
+
+
 def fill(disk, leave_kb=0):
     """Takes the room of the disk but for `leave_kb`; returns the file that takes it."""
     filler = disk / "somebody's data"
@@ -83,6 +94,27 @@ def the_primarys_wal_disk_is_full(test, cluster):
     reason = cluster.value("SELECT reason FROM system.failover_history LIMIT 1")
     assert reason == "WAL not writable", reason
     test.note(f"write outage {result.outage_ms:.0f} ms")
+
+
+def temporary_files_cause_no_failover(test, _):
+    cluster = three_nodes(test)
+    node, disk = "node2", cluster.nodes["node2"].data
+    cluster.stop(node)
+    onto_a_small_disk(test, cluster, node, spare_mb=150)
+    cluster.start(node)
+    await_promotable(cluster)
+    cluster.sql("SELECT system.failover(%s)", (node,), node=node)
+    cluster.await_healthy()
+    rows = (shutil.disk_usage(disk).free - 20_000_000) // 100_020
+    with contextlib.closing(cluster.admin(node)) as session:
+        cursor = session.cursor()
+        cursor.execute("DECLARE report CURSOR WITH HOLD FOR SELECT repeat('x', 100000) || g FROM generate_series(1, %s) g", (rows,))
+        assert shutil.disk_usage(disk).free < 32 << 20
+        uptime = "SELECT extract(epoch FROM uptime) FROM system.cluster_health WHERE is_self"
+        since = cluster.value(uptime, node=node)
+        wait_for(lambda: cluster.value(uptime, node=node) >= since + 4, "the node has looked at its disk")
+        cursor.execute("CREATE TABLE written_meanwhile (); CLOSE report")
+    assert cluster.primary() == node
 
 
 def a_standbys_state_directory_is_full(test, cluster):
@@ -142,12 +174,7 @@ def a_new_copy_takes_the_room_of_the_old_content(test, cluster):
         cluster.sql(f"CREATE DATABASE filler{i} STRATEGY file_copy")
     cluster.await_healthy()
     cluster.stop(node)
-    data, kept = cluster.nodes[node].data, cluster.directory / f"{node}.kept"
-    used_mb = int(run("du", "-sm", data).stdout.split()[0])
-    data.rename(kept)
-    mount(test, cluster, data, used_mb + 70)
-    run("cp", "-a", f"{kept}/.", data)
-    shutil.rmtree(kept)
+    onto_a_small_disk(test, cluster, node, spare_mb=70)
     primary = cluster.await_primary()
     for _ in range(2):
         cluster.sql("SELECT pg_switch_wal()")
@@ -165,4 +192,4 @@ def a_new_copy_takes_the_room_of_the_old_content(test, cluster):
 
 
 main(the_primarys_wal_disk_is_full, a_standbys_state_directory_is_full, the_primarys_disk_is_lost,
-     a_new_copy_takes_the_room_of_the_old_content, shared=three_nodes)
+     a_new_copy_takes_the_room_of_the_old_content, temporary_files_cause_no_failover, shared=three_nodes)
