@@ -2,12 +2,15 @@
 
 #include <fcntl.h>
 #include <linux/watchdog.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <csignal>
+#include <filesystem>
 
 #include "base/storage/files.h"
 
@@ -93,6 +96,37 @@ std::string SetWatchdogTimeout(const std::string& path, uint32_t timeout_s) {
   return "";
 }
 
+std::string CheckWatchdogPath(const std::string& path, struct stat& info) {
+  if (path.empty()) {
+    return "pgquorum.watchdog_device is not set";
+  }
+  if (path.front() != '/' || path.size() >= MAXPGPATH) {
+    return "pgquorum.watchdog_device is no absolute path";
+  }
+  if (stat(path.c_str(), &info) != 0 || access(path.c_str(), W_OK) != 0) {
+    return WatchdogError("write to", path);
+  }
+  const bool special = S_ISCHR(info.st_mode) || S_ISFIFO(info.st_mode);
+  return special ? "" : "\"" + path + "\" is no watchdog device";
+}
+
+// Opening the device would arm it, so only sysfs is asked, as far as it is there.
+std::string ProbeKernelWatchdog(const std::string& path, dev_t device) {
+  const bool legacy = device == makedev(10, 130);  // another name of the first watchdog
+  const std::string entry = legacy ? "/sys/class/watchdog/watchdog0"
+                                   : "/sys/dev/char/" + std::to_string(major(device)) + ":" +
+                                         std::to_string(minor(device));
+  std::error_code unknown;
+  if (std::filesystem::read_symlink(entry + "/subsystem", unknown).filename() != "watchdog" &&
+      !unknown) {
+    return "\"" + path + "\" is no watchdog device";
+  }
+  const Result<std::string> state = identity::ReadFile(entry + "/state");
+  return state.ok() && state.value().starts_with("active")
+             ? "another program holds \"" + path + "\""
+             : "";
+}
+
 }  // namespace
 
 WatchdogFile::WatchdogFile(const std::string& state_directory) {
@@ -108,18 +142,21 @@ WatchdogFile::~WatchdogFile() {
 }
 
 std::string WatchdogFile::Probe(const std::string& path) {
-  if (path.empty()) {
-    return "pgquorum.watchdog_device is not set";
-  }
-  if (path.front() != '/' || path.size() >= MAXPGPATH) {
-    return "pgquorum.watchdog_device is no absolute path";
-  }
   struct stat info = {};
-  if (stat(path.c_str(), &info) != 0 || access(path.c_str(), W_OK) != 0) {
-    return WatchdogError("write to", path);
+  if (std::string problem = CheckWatchdogPath(path, info); !problem.empty() || armed()) {
+    return problem;
   }
-  const bool special = S_ISCHR(info.st_mode) || S_ISFIFO(info.st_mode);
-  return special ? "" : "\"" + path + "\" is no watchdog device";
+  return S_ISFIFO(info.st_mode) ? ProbeReader(path, info) : ProbeKernelWatchdog(path, info.st_rdev);
+}
+
+std::string WatchdogFile::ProbeReader(const std::string& path, const struct stat& fifo) {
+  struct stat held = {};
+  pollfd state = {probed_fifo_.get(), 0, 0};
+  if (fstat(state.fd, &held) != 0 || held.st_ino != fifo.st_ino || held.st_dev != fifo.st_dev ||
+      poll(&state, 1, 0) != 0) {
+    probed_fifo_ = UniqueFd(open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NONBLOCK));
+  }
+  return probed_fifo_.get() >= 0 ? "" : "no supervisor reads \"" + path + "\"";
 }
 
 std::string WatchdogFile::Arm(const std::string& path, uint32_t timeout_s) {
@@ -127,7 +164,8 @@ std::string WatchdogFile::Arm(const std::string& path, uint32_t timeout_s) {
     Disarm();
   }
   if (g_watchdog.fd < 0) {
-    std::string problem = Probe(path);
+    struct stat info = {};
+    std::string problem = CheckWatchdogPath(path, info);
     if (problem.empty() && !armed() && symlink(path.c_str(), g_watchdog.marker) != 0) {
       problem = WatchdogError("create", g_watchdog.marker);
     }

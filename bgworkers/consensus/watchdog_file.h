@@ -1,8 +1,11 @@
 // A Linux watchdog device, or a FIFO that stands in for one (docs/operate/fencing.md).
 #pragma once
 
+#include <sys/stat.h>
+
 #include <string>
 
+#include "base/storage/unique_fd.h"
 #include "cluster/fencing/watchdog_keeper.h"
 
 namespace pgquorum::consensus {
@@ -25,6 +28,12 @@ class WatchdogFile final : public fencing::WatchdogDevice {
   std::string Feed() override;
   void Disarm() override;
   bool armed() const override;
+
+ private:
+  std::string ProbeReader(const std::string& path, const struct stat& fifo);
+
+  // It stays open, because each close would show the supervisor the end of its input.
+  UniqueFd probed_fifo_;
 };
 
 }  // namespace pgquorum::consensus

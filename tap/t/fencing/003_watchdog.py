@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """The watchdog, with FIFOs for devices."""
+import contextlib
 import time
 
 import psycopg2
@@ -74,12 +75,13 @@ def a_node_without_its_required_watchdog_is_not_promoted(_test, shared):
     await_watchdog(cluster, missing, "NOT usable AND problem LIKE '%%No such file%%'")
     refused(cluster, f"SELECT system.failover('{missing}')", "RX100", "watchdog is not usable")
 
-    devices[busy].close()  # only opening it shows that
-    since = cluster.log_size(busy)
-    refused(cluster, f"SELECT system.failover('{busy}')", "RX100", node=missing)
-    wait_for(lambda: cluster.primary() == primary, "the old primary is back")
-    log = cluster.log_since(busy, since)
-    assert "the required watchdog is not usable" in log and "received promote request" not in log, log
+    use_device(cluster, missing, "/dev/null")
+    await_watchdog(cluster, missing, "NOT usable AND problem LIKE '%%is no watchdog device'")
+    with contextlib.closing(cluster.admin(primary)) as session:
+        devices[busy].close()
+        await_watchdog(cluster, busy, "NOT usable AND problem LIKE 'no supervisor reads%%'")
+        refused(cluster, f"SELECT system.failover('{busy}')", "RX100", "watchdog is not usable")
+        session.cursor().execute("CREATE TABLE still_the_primary ()")
 
     configure(cluster, watchdog_mode="automatic")
     wait_for(lambda: cluster.sql("SELECT system.failover(%s)", (missing,), missing), "the switchover", errors=(psycopg2.Error,))
