@@ -52,12 +52,17 @@ class Node {
   // The server is being stopped: tell the others, so that they need not find out. The node keeps
   // turning until finished().
   void BeginShutdown() { server_.WantStepDown(); }
-  // Nobody needs this node any more: it is a standby, or the others have been told and taken over.
+  // Nobody needs this node any more: it is not the primary, and commits do not wait for it.
   bool finished() const {
-    return agent_.state() != failover::AgentState::kPrimary || server_.stopping();
+    const bool acknowledges = agent_.state() == failover::AgentState::kFollowing &&
+                              node_.cluster().rule().IsSync(node_.self());
+    return (agent_.state() != failover::AgentState::kPrimary && !acknowledges) ||
+           server_.stopping();
   }
   // Nobody has taken over. True while the last WAL is on its way into the archive.
-  bool DrainArchive(failover::TimeNs now) { return maintenance_.DrainArchive(now); }
+  bool DrainArchive(failover::TimeNs now) {
+    return agent_.state() == failover::AgentState::kPrimary && maintenance_.DrainArchive(now);
+  }
   // The Raft log could not be written, or an invariant broke: the worker must end.
   const std::optional<Status>& fatal() const { return node_.fatal(); }
 

@@ -33,7 +33,7 @@ extern "C" {
 namespace pgquorum::consensus {
 namespace {
 
-// How long a primary that is being stopped waits for the others to take over.
+// How long a node that is being stopped waits for the others to take over its part.
 constexpr failover::TimeNs kFarewell = 300 * failover::kMs;
 
 Node* g_node = nullptr;

@@ -103,7 +103,7 @@ bool IsReserve(const ClusterState& cluster, NodeId node) {
 }
 
 bool IsReserveOf(const ClusterState& cluster, NodeId primary, NodeId node) {
-  return IsReserve(cluster, node) ||
+  return IsReserve(cluster, node) || (IsDrained(cluster, node) && !cluster.settings().async()) ||
          (IsRemote(cluster, primary, node) && !cluster.settings().sync_regions());
 }
 

@@ -30,7 +30,8 @@ bool IsVotingStandby(const ClusterState& cluster, const Member& member);
 // A follower that its tags keep out of V, unless minimum_acks cannot be met without it.
 bool IsReserve(const ClusterState& cluster, NodeId node);
 
-// The same by its tags, or because it is in an asynchronous region as seen from `primary`.
+// The same by its tags, or because it is drained or in an asynchronous region as seen from
+// `primary`.
 bool IsReserveOf(const ClusterState& cluster, NodeId primary, NodeId node);
 
 // The standbys that can be in the V of an appointment, by order of choice.

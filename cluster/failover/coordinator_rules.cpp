@@ -27,11 +27,23 @@ bool Fenced(const CoordinatorInputs& in, NodeId node) {
   return IsFenced(in.cluster, node) && !PGQUORUM_FAILOVER_BUG(kFencedInQuorum);
 }
 
+std::size_t OtherVotersAnswering(const CoordinatorInputs& in, NodeId node) {
+  return static_cast<std::size_t>(std::ranges::count_if(in.raft.voters.current, [&](NodeId voter) {
+    return voter != node && FreshReport(in, voter) != nullptr;
+  }));
+}
+
+// The last word of a standby was that it is being shut down, and not for a restart in place. Where
+// the majority ends with it, commits would gain only a moment, and lose their second copy.
+bool AnnouncedAbsence(const CoordinatorInputs& in, NodeId node) {
+  const NodeReport* last = AnyReport(in, node);
+  return last != nullptr && last->wants_step_down && last->pg == PgState::kStandby &&
+         2 * OtherVotersAnswering(in, node) > in.raft.voters.current.size();
+}
+
 // A new observer leaves S and V first. And it keeps its vote while the majority depends on it.
 bool MayLoseVote(const CoordinatorInputs& in, NodeId node) {
   const std::vector<NodeId>& voters = in.raft.voters.current;
-  const auto answering = std::ranges::count_if(
-      voters, [&](NodeId voter) { return voter != node && FreshReport(in, voter) != nullptr; });
   // The abstainer waits until the one before it has its vote back.
   const auto votes = [&](const auto& m) {
     return !m.second.info.voting || Contains(voters, m.first);
@@ -40,7 +52,7 @@ bool MayLoseVote(const CoordinatorInputs& in, NodeId node) {
                             ? std::ranges::all_of(in.cluster.members(), votes)
                             : !in.cluster.IsVoterOfAnyRule(node);
   return !in.cluster.recruiting() && released &&
-         2 * static_cast<std::size_t>(answering) > voters.size() - 1;
+         2 * OtherVotersAnswering(in, node) > voters.size() - 1;
 }
 
 }  // namespace
@@ -49,7 +61,8 @@ bool Coordinator::StaysVoter(const In& in, const Member& member, Out& out) {
   const NodeReport* report = FreshReport(in, member.id);
   const NodeReport* primary = FreshReport(in, in.cluster.rule().primary);
   const Settings& settings = in.cluster.settings();
-  if (member.state == MemberState::kLeaving || !member.info.voting || Fenced(in, member.id)) {
+  if (member.state == MemberState::kLeaving || !member.info.voting || Fenced(in, member.id) ||
+      AnnouncedAbsence(in, member.id)) {
     return false;
   }
   if (report != nullptr && report->repair != Repair::kNone) {

@@ -67,8 +67,13 @@ Status CheckNotDown(const OrderInputs& in, const failover::RequestFailover& requ
   const bool left_voters = member != nullptr && member->data() && member->info.voting &&
                            !in.cluster.IsVoterOfAnyRule(member->id) &&
                            !MaySucceedPrimary(in.cluster, member->id);
-  if (!left_voters || request.accept_loss ||
-      FreshReport(AsCoordinator(in), member->id) != nullptr) {
+  if (!left_voters || request.accept_loss) {
+    return Status::Ok();
+  }
+  if (IsDrained(in.cluster, member->id)) {
+    return FailoverRefused(Coordinator::WhyNotTarget(in.cluster, member->id));
+  }
+  if (FreshReport(AsCoordinator(in), member->id) != nullptr) {
     return Status::Ok();
   }
   return FailoverRefused("node " + member->info.name + failover::kDoesNotAnswer);

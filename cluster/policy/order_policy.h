@@ -23,8 +23,8 @@ struct OrderInputs {
 
 using OrderStep = std::optional<failover::Command>;
 
-// RX100 if the target has left the voters and does not answer. The cluster state refuses it too,
-// but cannot know why it left.
+// RX100 if the target has left the voters, and is drained or does not answer. The cluster state
+// refuses it too, but cannot know why it left.
 Status CheckNotDown(const OrderInputs& in, const failover::RequestFailover& request);
 
 // The node that a switchover would choose now, or RX100 with the reason why it would be refused.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "cluster/failover/commit_quorum.h"
+#include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
 #include "cluster/policy/health_policy.h"
 
@@ -48,13 +50,16 @@ std::string WhyNotRestart(const RestartInputs& in, NodeId node) {
   uint32_t left = 0;
   for (const auto& [voter, member] : cluster.members()) {
     // A follower on the other side of the regions takes its place, if the mode allows that.
-    const bool counts =
-        voter != node && voter != rule.primary &&
-        (NeedsRemoteAck(cluster) ? rule.IsVoter(voter) : MaySucceedPrimary(cluster, voter));
+    // So does a drained standby.
+    const bool steps_in =
+        IsDrained(cluster, voter) && IsVotingStandby(cluster, member) &&
+        !(NeedsRemoteAck(cluster) && KeptOutByRegion(cluster, rule.primary, voter));
+    const bool counts = voter != node && voter != rule.primary &&
+                        (steps_in || (NeedsRemoteAck(cluster) ? rule.IsVoter(voter)
+                                                              : MaySucceedPrimary(cluster, voter)));
     left += counts && HealthOf(in, voter) == Health::kHealthy ? 1 : 0;
   }
-  // A group of two data nodes goes on with one: its commits wait for the other no longer than
-  // pgquorum.dead_voter_timeout.
+  // A group of two data nodes goes on with one.
   if (rule.IsVoter(node) && left < std::min(rule.n, cluster.MinAcks())) {
     return "no other standby is healthy, and commits would wait for it";
   }

@@ -1,6 +1,7 @@
 // system.set_node_role(node, role, timeout, dry_run): follower to observer and back.
 #include "bgworkers/consensus/registry.h"
 #include "cluster/failover/commit_quorum.h"
+#include "cluster/failover/node_records.h"
 #include "cluster/failover/node_role.h"
 #include "cluster/failover/regions.h"
 #include "cluster/failover/state_helpers.h"
@@ -15,11 +16,12 @@ Outcome RoleInForce(const NodeState& state, failover::NodeId node, failover::Nod
   }
   const bool votes = failover::Contains(state.raft_voters.current, node);
   const bool counts = state.cluster.IsVoterOfAnyRule(node);
-  const bool done = role == failover::NodeRole::kObserver
-                        ? !votes && !counts
-                        : (votes || node == RaftAbstainer(state.cluster)) &&
-                              (counts || MaySucceedPrimary(state.cluster, node) ||
-                               !member->data() || IsReserve(state.cluster, node));
+  const bool done =
+      role == failover::NodeRole::kObserver
+          ? !votes && !counts
+          : (votes || node == RaftAbstainer(state.cluster)) &&
+                (counts || MaySucceedPrimary(state.cluster, node) || !member->data() ||
+                 IsReserve(state.cluster, node) || IsDrained(state.cluster, node));
   return done ? Outcome("node " + member->info.name + " has the role " + ToString(role))
               : std::nullopt;
 }

@@ -3,7 +3,9 @@
 
 #include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/postgres/postgres_sessions.h"
+#include "cluster/failover/commit_quorum.h"
 #include "cluster/failover/node_records.h"
+#include "cluster/failover/regions.h"
 #include "base/storage/files.h"
 
 namespace pgquorum::consensus {
@@ -17,6 +19,7 @@ constexpr char kDrainTopic[] = "drain";
 // In the state directory: a node that starts refuses clients before it has the Raft log.
 constexpr char kDrainedFile[] = "/drained";
 constexpr int64_t kMaxDrainMs = 3'600'000;
+constexpr TimeNs kRejoinPatience = 2000 * failover::kMs;
 
 // Gossip is this and the number of sessions, so that it cannot be taken for an earlier drain's.
 std::string DrainPrefix(const Order& order) {
@@ -184,8 +187,15 @@ Result<CommandPlan> UndrainNode(const FunctionCall& call, const NodeState& state
   plan.change = {.object = name,
                  .old_value = IsDrained(state.cluster, node) ? "drained" : "in service",
                  .new_value = "in service"};
-  plan.completion = [node, name](const NodeState& now) {
-    return now.Gossip(node, kDrainTopic).empty() ? Outcome(name + " is in service") : std::nullopt;
+  // A switchover to the node may be the caller's next command.
+  plan.completion = [node, name, until = state.Now() + kRejoinPatience](const NodeState& now) {
+    const failover::ClusterState& cluster = now.cluster;
+    const failover::Member* still = cluster.FindMember(node);
+    const bool rejoins = still != nullptr && IsVotingStandby(cluster, *still) &&
+                         now.IsWorkingCopy(node) && !MaySucceedPrimary(cluster, node) &&
+                         !IsReserveOf(cluster, cluster.rule().primary, node) && now.Now() < until;
+    return now.Gossip(node, kDrainTopic).empty() && !rejoins ? Outcome(name + " is in service")
+                                                             : std::nullopt;
   };
   return plan;
 }

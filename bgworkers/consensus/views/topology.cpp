@@ -21,7 +21,8 @@ const char* PlaceInQuorum(const failover::ClusterState& cluster, const failover:
     return rule.IsSync(member.id) ? "synchronous" : "potential";
   }
   return MaySucceedPrimary(cluster, member.id) ||
-                 (member.info.voting && IsReserve(cluster, member.id))
+                 (member.info.voting && (IsReserve(cluster, member.id) ||
+                                         (member.data() && IsDrained(cluster, member.id))))
              ? "reserve"
              : "none";
 }

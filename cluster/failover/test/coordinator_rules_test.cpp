@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "cluster/failover/commit_quorum.h"
+#include "cluster/failover/node_records.h"
 #include "cluster/failover/test/coordinator_fixture.h"
 
 namespace pgquorum::failover {
@@ -36,6 +37,50 @@ TEST(Coordinator, DeadVoterLeavesSThenV) {
   b.Step();
   b.ApplyProposed<ChangeRule>();
   EXPECT_TRUE(b.log.state.rule().IsVoter(kC));
+}
+
+void ShutDown(Bench& b, NodeId node, PgState state = PgState::kStandby) {
+  NodeReport last = b.Normal(node);
+  last.wants_step_down = true;
+  last.pg = state;
+  b.Report(last);
+}
+
+TEST(Coordinator, AStandbyThatIsShutDownLeavesAtOnce) {
+  Bench b;
+  ShutDown(b, kC, PgState::kStopping);
+  b.Step();
+  EXPECT_EQ(b.Proposed<ChangeRule>(), nullptr) << "it restarts in place";
+  ShutDown(b, kC);
+  b.Kill(kC);
+  b.Step();
+  b.ApplyProposed<ChangeRule>();
+  EXPECT_EQ(b.log.state.rule().sync, (std::vector<NodeId>{kB}));
+}
+
+TEST(Coordinator, AStandbyThatTakesTheMajorityAlongStays) {
+  Bench b;
+  b.Kill(kB);
+  ShutDown(b, kC);
+  b.Step();
+  EXPECT_EQ(b.Proposed<ChangeRule>(), nullptr);
+}
+
+TEST(Coordinator, ADrainedStandbyIsOnlyAReserve) {
+  Bench b;
+  const auto settle = [&b] {
+    for (b.Step(); b.Proposed<ChangeRule>() != nullptr; b.Step()) {
+      b.ApplyProposed<ChangeRule>();
+      b.Report(kA);
+    }
+  };
+  ASSERT_TRUE(b.log.Apply(PutRecord{kDrainSpace, NodeKey(kC), "x", {}, {}}).status.ok());
+  settle();
+  EXPECT_EQ(b.log.state.rule().voters, (std::vector<NodeId>{kA, kB}));
+  b.Kill(kB);
+  settle();
+  EXPECT_TRUE(b.log.state.rule().IsSync(kC));
+  EXPECT_EQ(b.log.state.rule().n, 1U);
 }
 
 // It would be put out again at once, and so on, with two entries of the log each time.
