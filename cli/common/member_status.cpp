@@ -5,10 +5,11 @@
 namespace pgquorum::cli {
 
 Result<identity::TextRecord> AskMemberStatus(const fs::path& state_directory,
-                                             const identity::Endpoint& raft) {
+                                             const identity::Endpoint& raft, int timeout_ms) {
   transport::ClientOptions options{.pki_directory = state_directory / identity::kPkiDirectory,
                                    .host = raft.host,
-                                   .port = raft.port};
+                                   .port = raft.port,
+                                   .timeout_ms = timeout_ms};
   const Result<std::string> secure = transport::QueryStatus(options);
   // A cluster with pgquorum.tls = off answers in the clear; the question tells nobody anything.
   options.insecure = true;

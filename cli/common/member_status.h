@@ -10,6 +10,6 @@ namespace pgquorum::cli {
 
 // Shows the certificate in `state_directory`.
 Result<identity::TextRecord> AskMemberStatus(const fs::path& state_directory,
-                                             const identity::Endpoint& raft);
+                                             const identity::Endpoint& raft, int timeout_ms = 5000);
 
 }  // namespace pgquorum::cli

@@ -6,6 +6,7 @@
 #include "cli/cluster/cluster_verbs.h"
 #include "cli/grammar/commands.h"
 #include "cli/common/copy_progress.h"
+#include "cli/common/member_status.h"
 #include "cli/node/node_rejoin.h"
 #include "cli/common/nodes.h"
 #include "cli/common/server.h"
@@ -142,7 +143,23 @@ Result<Output> StartNode(const Arguments& arguments) {
   return status.ok() ? EndDrain(arguments, name) : status;
 }
 
+// The worker is asked at its Raft address, which needs no login. A stop never depends on an answer.
+void WarnIfWritesEnd(const std::string& data) {
+  constexpr int kAnswerTimeoutMs = 500;
+  const Result<LocalNode> own = ReadLocalNode(data);
+  if (!own.ok() || !FindRunningServer(Absolute(data))) {
+    return;
+  }
+  const Result<identity::TextRecord> status =
+      AskMemberStatus(own.value().state, own.value().identity.raft, kAnswerTimeoutMs);
+  if (const std::string warning = status.ok() ? status.value().GetOr("stop_warning", "") : "";
+      !warning.empty()) {
+    Warn(warning);
+  }
+}
+
 Result<Output> StopLocalServer(const Arguments& arguments) {
+  WarnIfWritesEnd(arguments.target.data);
   StopOptions options;
   options.data = arguments.target.data;
   options.bindir = arguments["bindir"].text;

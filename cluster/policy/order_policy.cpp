@@ -1,5 +1,7 @@
 #include "cluster/policy/order_policy.h"
 
+#include <algorithm>
+
 #include "cluster/failover/coordinator_views.h"
 #include "cluster/failover/node_records.h"
 #include "cluster/failover/regions.h"
@@ -122,6 +124,27 @@ Result<RequestKind> CheckTrigger(const OrderInputs& in) {
 std::string WhyNotStop(const OrderInputs& in, NodeId node) {
   const std::string why_not = WhyNotRestart({in.cluster, in.peers, in.voters, in.now}, node);
   return why_not.empty() ? WhoGoesDown(in, node) : why_not;
+}
+
+std::string StopWarning(const OrderInputs& in, NodeId node) {
+  const RestartInputs restart{in.cluster, in.peers, in.voters, in.now};
+  if (!in.cluster.created() || in.cluster.members().size() < 2 || !PrimaryWorks(in) ||
+      !FreshReport(AsCoordinator(in), in.cluster.appointment().node)->gate_open) {
+    return "";
+  }
+  std::string why;
+  if (IsNeededForMajority(restart, node)) {
+    why = "the other voters that answer are no majority";
+  } else if (in.cluster.appointment().node != node) {
+    why = WhyNotRestart(restart, node);
+  } else if (std::ranges::none_of(in.cluster.members(), [&](const auto& member) {
+               return member.first != node && Coordinator::WhyNotSwitchover(
+                                                  AsCoordinator(in), member.first, /*may_lag=*/true)
+                                                  .empty();
+             })) {
+    why = "no standby can take over";
+  }
+  return why.empty() ? "" : "stopping " + in.cluster.NameOf(node) + " ends all writes: " + why;
 }
 
 // A settled primary that works has every acknowledged commit. The agent's repair rules check again

@@ -43,6 +43,10 @@ Result<failover::RequestKind> CheckTrigger(const OrderInputs& in);
 std::string WhyNotStop(const OrderInputs& in, failover::NodeId node);
 std::string WhyNotReinitialize(const OrderInputs& in, failover::NodeId node);
 
+// A warning if the cluster writes now, and would not with the node stopped. Nobody needs one for a
+// cluster's only node.
+std::string StopWarning(const OrderInputs& in, failover::NodeId node);
+
 // On the Raft leader.
 OrderStep NextScheduleStep(const OrderInputs& in);
 

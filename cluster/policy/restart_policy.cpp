@@ -34,6 +34,11 @@ bool MajorityWithout(const RestartInputs& in, const std::vector<NodeId>& voters,
 
 }  // namespace
 
+bool IsNeededForMajority(const RestartInputs& in, NodeId node) {
+  return !MajorityWithout(in, in.voters.current, node) ||
+         !MajorityWithout(in, in.voters.outgoing, node);
+}
+
 std::string WhyNotRestart(const RestartInputs& in, NodeId node) {
   const failover::ClusterState& cluster = in.cluster;
   if (cluster.recruiting() || !cluster.appointment().settled) {
@@ -42,8 +47,7 @@ std::string WhyNotRestart(const RestartInputs& in, NodeId node) {
   if (cluster.appointment().node == node) {
     return "it is the primary";
   }
-  if (!MajorityWithout(in, in.voters.current, node) ||
-      !MajorityWithout(in, in.voters.outgoing, node)) {
+  if (IsNeededForMajority(in, node)) {
     return "without it the nodes that answer are no majority, and nobody could write";
   }
   const failover::Rule& rule = cluster.rule();

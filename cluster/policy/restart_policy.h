@@ -16,6 +16,9 @@ struct RestartInputs {
   failover::TimeNs now = 0;
 };
 
+// The voters that answer would be no majority without the node.
+bool IsNeededForMajority(const RestartInputs& in, failover::NodeId node);
+
 // Why writes would suffer from it, in words; empty: nothing speaks against it.
 std::string WhyNotRestart(const RestartInputs& in, failover::NodeId node);
 

@@ -23,7 +23,7 @@ class ForcedQuorum {
 
   void TellShutOut(failover::NodeId node, const identity::ForceOrder& order);
   void OnShutOut(failover::NodeId from, std::string_view body);
-  void AnswerStatus(const transport::TransportCallbacks::Answer& answer) const;
+  identity::TextRecord StatusRecord() const;
 
  private:
   Result<std::optional<identity::ForceOrder>> ReadForceOrder() const;

@@ -134,7 +134,7 @@ Outcome DrainOutcome(const NodeState& state, const Order& asked) {
   return std::nullopt;
 }
 
-Result<CommandPlan> DrainNode(const FunctionCall& call, const NodeState& state) {
+Result<CommandPlan> PlanDrain(const FunctionCall& call, const NodeState& state) {
   const Result<const failover::Member*> member = state.NamedMember(call, "node");
   if (!member.ok()) {
     return member.status();
@@ -171,6 +171,21 @@ Result<CommandPlan> DrainNode(const FunctionCall& call, const NodeState& state) 
   }
   plan.completion = [order](const NodeState& now) { return DrainOutcome(now, order); };
   plan.ends_session = [order](const NodeState& now) { return HandsOverHere(now, order); };
+  return plan;
+}
+
+// A stop usually follows. The session raises the second line of the result as a warning.
+Result<CommandPlan> DrainNode(const FunctionCall& call, const NodeState& state) {
+  Result<CommandPlan> plan = PlanDrain(call, state);
+  const std::string warning =
+      plan.ok() ? StopWarning(InputsOf(state), state.NamedMember(call, "node").value()->id) : "";
+  if (!warning.empty()) {
+    plan.value().summary += "\n" + warning;
+    plan.value().completion = [drained = plan.value().completion, warning](const NodeState& now) {
+      const Outcome outcome = drained(now);
+      return outcome && outcome->ok() ? Outcome(outcome->value() + "\n" + warning) : outcome;
+    };
+  }
   return plan;
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The cluster knows of planned work: commits do not wait for it, commands warn of it, and vacuum outlasts it."""
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
+from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_promotable, await_rows
 
 COUNTED = "SELECT node_id FROM system.cluster_members WHERE data_voter ORDER BY 1"
@@ -27,4 +28,20 @@ def commits_do_not_wait_for_a_planned_stop(test):
     assert len(cluster.sql(COUNTED)) == 2
 
 
-main(commits_do_not_wait_for_a_planned_stop)
+def a_stop_that_ends_all_writes_says_so(test):
+    cluster = test.cluster()
+    node, dead = cluster.standbys()
+    data = ("--data", cluster.nodes[node].data)
+    wait_for(lambda: not pgquorum("node", "stop", "--dry-run", *data).stderr, "the node can be spared")
+    assert not pgquorum("node", "drain", node, "--dry-run", *data).stderr
+    cluster.kill(dead)
+    warning = f"stopping {node} ends all writes"
+    wait_for(lambda: warning in pgquorum("node", "stop", "--dry-run", *data).stderr, "the dry run warns")
+    for more in (["--dry-run"], []):
+        drained = pgquorum("node", "drain", node, *more, *data)
+        assert warning in drained.stderr and warning not in drained.stdout, drained
+    cluster.sql("CREATE TABLE acknowledged_by_the_drained_node ()")
+    assert warning in pgquorum("node", "stop", *data).stderr
+
+
+main(commits_do_not_wait_for_a_planned_stop, a_stop_that_ends_all_writes_says_so)
