@@ -32,6 +32,8 @@ constexpr char kServerSettings[] =
     "WHERE extname = 'pgquorum' "
     "UNION ALL SELECT 'client_connections', count(*)::text FROM pg_catalog.pg_stat_activity "
     "WHERE backend_type = 'client backend' "
+    "UNION ALL SELECT 'stale_feedback', string_agg(slot_name::text, ', ') "
+    "FROM pg_catalog.pg_replication_slots WHERE NOT active AND xmin IS NOT NULL "
     "UNION ALL SELECT 'fusion_storage_problem', concat_ws(': ', 'fusion storage is ' || state, "
     "reason) "
     "FROM system.fusion_storage WHERE state <> 'open' "

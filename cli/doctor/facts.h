@@ -37,8 +37,9 @@ struct Server {
   std::string name;
   bool witness = false;
   // pg_settings, and: "version" of the library, "extension_version", "client_connections",
-  // "election_timeout_ms" in force, "fusion_storage_problem" and, for a superuser,
-  // "trusted_networks", and the "fatal_lines" and "ignored_lines" of its configuration files.
+  // "election_timeout_ms" in force, "stale_feedback", "fusion_storage_problem" and, for a
+  // superuser, "trusted_networks", and the "fatal_lines" and "ignored_lines" of its configuration
+  // files.
   Result<Settings> settings = NotGathered();
 };
 

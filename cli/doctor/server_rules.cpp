@@ -207,6 +207,16 @@ Finding WalLimit(const Facts& facts) {
                        "max_slot_wal_keep_size SIZE");
 }
 
+Finding StaleFeedback(const Facts& facts) {
+  const auto fault = [](const Server&, const Settings& settings) {
+    const std::string slots = SettingOf(settings, "stale_feedback");
+    return slots.empty() ? "" : "vacuum is held back by the unused slot " + slots;
+  };
+  return OnEveryServer(facts, fault, Level::kWarning, "no unused slot retains dead rows",
+                       "Start its standby. A member's slot lets go after "
+                       "pgquorum.feedback_timeout; drop a slot of your own.");
+}
+
 Finding FusionStorage(const Facts& facts) {
   const auto fault = [](const Server&, const Settings& settings) {
     return SettingOf(settings, "fusion_storage_problem");
@@ -281,6 +291,7 @@ std::vector<Rule> ServerRules() {
           {"http", Http},
           {"capacity", Capacity},
           {"wal-limit", WalLimit},
+          {"stale-feedback", StaleFeedback},
           {"fusion-storage", FusionStorage},
           {"certificates", OnMachine<Certificates>},
           {"disk-space", OnMachine<DiskSpace>},

@@ -137,6 +137,7 @@ std::vector<Flaw> ServerFlaws() {
       {"timeouts", kWarning, OnLastServer("election_timeout_ms", "4")},
       {"http", kWarning, OnLastServer("pgquorum.http_port", "0")},
       {"capacity", kWarning, OnLastServer("max_connections", "80")},
+      {"stale-feedback", kWarning, OnLastServer("stale_feedback", "pgquorum_node2")},
       {"wal-limit", kWarning, OnLastServer("max_slot_wal_keep_size", "-1")},
       {"fusion-storage", kFailure, OnLastServer("fusion_storage_problem", "it is closed")},
       {"certificates", kWarning, [](Facts& f) { f.machine.value().certificate_days_left = 89; }},

@@ -56,6 +56,8 @@ constexpr Subject kSubjects[] = {
      "the node could not be powered off, which may block a failover"},
     {"node.health_score", Scope::kNode, Type::kNumber,
      "0 to 100, as in system.cluster_health; 0 for a node that does not answer"},
+    {"node.holds_back_vacuum", Scope::kNode, Type::kBoolean,
+     "the node is away, and the primary still keeps dead rows for its queries"},
     {"node.memory_used_percent", Scope::kNode, Type::kNumber,
      "memory in use on the node's machine or in its container"},
     {"node.name", Scope::kNode, Type::kText, "the node's name"},

@@ -98,7 +98,7 @@ Result<std::vector<SlotFact>> ListSlots() {
     }
     const SlotState state = StateOf(slot);
     slots.push_back({NameStr(slot->data.name), state.physical, state.active_pid, Lsn(state.restart),
-                     state.invalidated});
+                     state.invalidated, state.holds_rows});
   }
   LWLockRelease(ReplicationSlotControlLock);
   return slots;
@@ -224,11 +224,6 @@ Status PlaceSlot(const std::string& name, Lsn restart) {
   });
 }
 
-namespace {
-
-// A former primary's slots keep the last hot standby feedback. This node would feed it back in
-// turn, and stop vacuum on the new primary for good. So would the primary's own slot of a standby
-// that has begun to cascade.
 Status ForgetFeedback(const std::string& name) {
   EnterProcArray();
   return Guarded("could not reset the replication slot", [&] {
@@ -244,6 +239,8 @@ Status ForgetFeedback(const std::string& name) {
   });
 }
 
+namespace {
+
 Status ReconcileOne(const std::string& node, Lsn flushed, const SlotPlan& plan) {
   const std::string name = SlotName(node);
   const SlotState state = Find(name);
@@ -257,6 +254,9 @@ Status ReconcileOne(const std::string& node, Lsn flushed, const SlotPlan& plan) 
   if (Status status = EnsureSlot(name); !status.ok()) {
     return status;
   }
+  // A former primary's slots keep the last hot standby feedback. This node would feed it back in
+  // turn, and stop vacuum on the new primary for good. So would the primary's own slot of a standby
+  // that has begun to cascade.
   if (state.holds_rows && state.active_pid == 0 &&
       (RecoveryInProgress() || plan.streaming_elsewhere.contains(node))) {
     if (Status status = ForgetFeedback(name); !status.ok()) {

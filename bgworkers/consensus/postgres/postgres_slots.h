@@ -26,6 +26,7 @@ struct SlotFact {
   int32_t active_pid = 0;    // 0: nobody uses it
   failover::Lsn restart;     // WAL from here on is kept; zero: reserves nothing
   bool invalidated = false;  // exceeded max_slot_wal_keep_size; the member needs a re-clone
+  bool holds_rows = false;   // back from vacuum
 };
 
 // `pgquorum_<node>`; node names are valid slot name parts by their grammar.
@@ -49,6 +50,9 @@ Status DropSlot(const std::string& name);
 // WAL), if nobody uses it. Not written to disk at once: after a crash the slot keeps a little more
 // than needed. False when it did not move.
 Result<bool> AdvanceSlot(const std::string& name, failover::Lsn to, failover::Lsn limit);
+
+// Lets go of the rows that the last hot standby feedback has held back. 55006 for a slot in use.
+Status ForgetFeedback(const std::string& name);
 
 // The persistent, valid physical slots among `names` that are not pgquorum's, each with the start
 // of the oldest segment that it retains; zero if it has not been used yet.

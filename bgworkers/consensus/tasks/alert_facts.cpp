@@ -6,6 +6,7 @@
 #include "bgworkers/consensus/backup_gossip.h"
 #include "bgworkers/consensus/recovery_objectives.h"
 #include "bgworkers/consensus/tasks/discarded_commits.h"
+#include "bgworkers/consensus/tasks/stale_feedback.h"
 #include "bgworkers/consensus/tasks/taken_ports.h"
 #include "cluster/failover/virtual_ip_state.h"
 #include "bgworkers/consensus/wall_clock.h"
@@ -73,6 +74,7 @@ alerts::Instance ObserveNode(const NodeState& state, const failover::Member& mem
   if (verdict.health != Health::kUnknown) {
     node.Set("node.status", std::string(NameOf(verdict.health)), verdict.reason);
   }
+  node.Set("node.holds_back_vacuum", HoldsBackVacuum(state, member.info.name));
   node.Set("node.health_score", Figure(verdict.score), verdict.reason);
   const failover::NodeReport* report = state.FreshReport(member.id);
   if (report == nullptr) {

@@ -5,6 +5,7 @@ from pgquorum_tap.cluster import pgquorum
 from pgquorum_tap.operating import await_promotable, await_rows
 
 COUNTED = "SELECT node_id FROM system.cluster_members WHERE data_voter ORDER BY 1"
+FIRING = "SELECT subject FROM system.alerts WHERE state = 'firing'"
 
 
 def commits_do_not_wait_for_a_planned_stop(test):
@@ -44,4 +45,27 @@ def a_stop_that_ends_all_writes_says_so(test):
     assert warning in pgquorum("node", "stop", *data).stderr
 
 
-main(commits_do_not_wait_for_a_planned_stop, a_stop_that_ends_all_writes_says_so)
+def a_dead_standby_holds_back_vacuum_for_a_stated_time(test):
+    cluster = test.cluster(settings={"hot_standby_feedback": "on", "autovacuum": "off"})
+    primary, (dead, _) = cluster.await_primary(), cluster.standbys()
+    cluster.sql("ALTER SYSTEM SET pgquorum.dead_voter_timeout = '1s'")
+    cluster.sql("SELECT system.create_alert('held', 'node.holds_back_vacuum')")
+    cluster.sql("CREATE TABLE queue AS SELECT generate_series(1, 1000) AS id")
+    wait_for(lambda: cluster.value("SELECT count(xmin) FROM pg_replication_slots") == 2, "both standbys feed back")
+    cluster.kill(dead)
+    cluster.sql("DELETE FROM queue")
+
+    def vacuumed():
+        cluster.sql("VACUUM queue")
+        return cluster.value("SELECT pg_relation_size('queue')") == 0
+    await_rows(cluster, FIRING, [(dead,)])
+    assert not vacuumed()
+    said = pgquorum("doctor", "--data", cluster.nodes[primary].data, check=False).stdout
+    assert f"unused slot pgquorum_{dead}" in " ".join(said.split()), said
+    cluster.sql("ALTER SYSTEM SET pgquorum.feedback_timeout = '1s'")
+    wait_for(vacuumed, "the rows are removed")
+    await_rows(cluster, FIRING, [])
+
+
+main(commits_do_not_wait_for_a_planned_stop, a_stop_that_ends_all_writes_says_so,
+     a_dead_standby_holds_back_vacuum_for_a_stated_time)
