@@ -229,6 +229,18 @@ failover::Voters ClusterMachine::voters() const {
   return InForce();
 }
 
+bool ClusterMachine::HasVeto(failover::NodeId self, failover::Epoch epoch) const {
+  if (revoked() > epoch) {
+    return false;
+  }
+  std::lock_guard lock(mutex_);
+  return std::ranges::all_of(memberships_, [self](const Membership& membership) {
+    const raft::Configuration& group = membership.configuration;
+    return group.voters.size() == 2 && group.IsVoter(ToRaft(self)) && !group.joint() &&
+           group.learners.empty();
+  });
+}
+
 failover::RaftView ClusterMachine::View(bool leads, raft::Term term) const {
   std::lock_guard lock(mutex_);
   failover::RaftView view;

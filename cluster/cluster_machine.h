@@ -58,6 +58,9 @@ class ClusterMachine : public raft::StateMachine {
   // same number for the same membership on every node, also after a snapshot. Both are of one
   // moment, so that no majority of another membership is ever counted for this version.
   failover::Voters voters() const;
+  // No failover from `epoch` has begun, and none can be decided without this node, which is one of
+  // only two in the Raft group.
+  bool HasVeto(failover::NodeId self, failover::Epoch epoch) const;
   // What the coordinator asks of Raft, but for leader_since, last_index and match: `leads` in
   // `term`, says the core.
   failover::RaftView View(bool leads, raft::Term term) const;

@@ -119,6 +119,7 @@ void LocalServer::TakeTimelines(const identity::Timelines& durable) {
   timelines_ = durable;
   facts_.foreign_timeline = failover::Timeline(durable.foreign);
   facts_.ordered_timeline = failover::Timeline(durable.ordered);
+  facts_.readable_timeline = failover::Timeline(durable.readable);
   shared::Gate& gate = shmem::Attach()->gate;
   gate.ordered_timeline = durable.ordered;
   gate.wal_vouched = durable.foreign == 0 ? 1 : 0;

@@ -156,6 +156,7 @@ class LocalServer {
   Status Do(const failover::Reclone& a, const failover::ClusterState& cluster);
   Status Do(const failover::AcceptDataDirectory& a, const failover::ClusterState& cluster);
   Status Do(const failover::RejectDataDirectory& a, const failover::ClusterState& cluster);
+  Status Do(const failover::MarkReadable& a, const failover::ClusterState& cluster);
 
   Status PutGate(const failover::Rule& rule);
   Status ApplySettings();

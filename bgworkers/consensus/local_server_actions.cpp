@@ -245,6 +245,20 @@ Status LocalServer::Do(const failover::Promote& a, const ClusterState& cluster) 
   return BeginPromotion(a.timeline);
 }
 
+Status LocalServer::Do(const failover::MarkReadable& a, const ClusterState&) {
+  identity::Timelines next = timelines_;
+  next.readable = a.timeline.value();
+  Status recorded = identity::Save(TimelinesFile(), next);
+  if (recorded.ok()) {
+    TakeTimelines(next);
+  }
+  if (recorded.ok() && a.timeline) {
+    ereport(LOG,
+            (errmsg("pgquorum: this node serves reads as a standby until a majority is back")));
+  }
+  return recorded;
+}
+
 Status LocalServer::Do(const failover::WriteMarker& a, const ClusterState&) {
   // The promotion has removed it.
   if (Status written = boot::WriteStandbySignal(paths_.data_directory); !written.ok()) {

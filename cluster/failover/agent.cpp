@@ -237,7 +237,7 @@ TimeNs Agent::WakeAt(const Context& c) const {
   if (state_ == AgentState::kFollowing && c.recruiting) {
     at(recruiting_since_ + c.settings.switchover_tail_timeout);
   }
-  if (state_ == AgentState::kStarting) {
+  if (state_ == AgentState::kStarting || state_ == AgentState::kResuming) {
     at(entered_at_ + c.settings.demote_timeout);
   }
   if (state_ == AgentState::kRepairing) {

@@ -70,6 +70,8 @@ struct AgentInputs {
   // Raft found that this node lacked entries which it had confirmed. Set before any entry that came
   // afterwards is in `cluster`, and until the directory shows as restored.
   bool log_reverted = false;
+  // ClusterMachine::HasVeto(), asked after `cluster` was taken.
+  bool has_veto = false;
 };
 
 struct AgentOutput {
@@ -102,6 +104,8 @@ class Agent {
   void Enter(AgentState next, const Context& c);
   void Act(const Context& c, std::vector<Action>& out);
   void ActDelay(const Context& c, std::vector<Action>& out) const;
+  void ActReads(const Context& c, std::vector<Action>& out);
+  bool MayBecomeReadable(const Context& c) const;
   void ActStandby(const Context& c, std::vector<Action>& out);
   void ActFollowing(const Context& c, std::vector<Action>& out);
   void ActPrimary(const Context& c, std::vector<Action>& out);

@@ -78,6 +78,7 @@ void Agent::ActDelay(const Context& c, Out& out) const {
 
 void Agent::Act(const Context& c, Out& out) {
   ActDelay(c, out);
+  ActReads(c, out);
   if (c.reverted && !c.facts.restored) {
     out.push_back(RejectDataDirectory{});
   }
@@ -225,7 +226,8 @@ void Agent::ActPrimary(const Context& c, Out& out) {
     }
     case AgentState::kPrimary:
       if (c.LeaseValid() || PGQUORUM_FAILOVER_BUG(kIgnoreLease)) {
-        if (!c.facts.gate_open && c.facts.list_epoch == rule.epoch) {
+        if (!c.facts.gate_open && c.facts.list_epoch == rule.epoch &&
+            c.facts.readable_timeline != c.app.timeline) {
           out.push_back(OpenGate{c.app.epoch, c.app.timeline});
         }
       } else {

@@ -22,6 +22,7 @@ struct Agent::Context {
         now(in.now),
         lease_deadline(in.lease_deadline),
         current(in.current),
+        has_veto(in.has_veto),
         settings(in.cluster.settings()),
         app(in.cluster.appointment()),
         recruiting(in.cluster.recruiting() ? &*in.cluster.recruiting() : nullptr) {}
@@ -32,6 +33,7 @@ struct Agent::Context {
   TimeNs now;
   TimeNs lease_deadline;
   bool current;
+  bool has_veto;
   const Settings& settings;
   const Appointment& app;
   const Recruiting* recruiting;

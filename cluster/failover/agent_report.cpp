@@ -42,6 +42,7 @@ NodeReport Agent::MakeReport(const Context& c) const {
     }
   }
   r.whole = !c.Broken() && f.quarantine.empty();
+  r.was_read = f.readable_timeline && r.whole;
   r.wants_resume = state_ == AgentState::kResuming && f.replay_settled && c.Stopped() && r.whole;
   r.wants_step_down = f.wants_step_down;
   r.history = f.wal();

@@ -26,7 +26,9 @@ enum class Bug {
   kNoSourceFallback,      // stays with a source that sends nothing
   kDelayLifted,           // a delayed standby replays everything before it follows a new primary
   kEarlyRewindOfPrefix,   // a starting node rewinds although its WAL ends before the fork
+  kWaitersReadable,       // a demoted primary shows commits that were waiting for the quorum
   // The coordinator's.
+  kReadWalOmitted,           // of two voters, one leads without what clients have read on the other
   kLongestWalWins,           // ignores timelines when it compares positions
   kRecruitOffByOne,          // one recruit fewer than |V| - n
   kSettleWithoutBarrier,     // does not wait for the marker's flush

@@ -48,6 +48,30 @@ bool HasBacklog(const NodeReport& report) {
   return report.backlog && !PGQUORUM_FAILOVER_BUG(kBacklogLeads);
 }
 
+// One of two voters serves reads without the other because no failover will omit its WAL.
+bool IsIndispensable(const CoordinatorInputs& in, const NodeReport& report) {
+  return report.was_read && in.raft.voters.current.size() == 2 &&
+         !in.cluster.recruiting()->accept_loss && !PGQUORUM_FAILOVER_BUG(kReadWalOmitted);
+}
+
+// One of two voters that may be indispensable, and has not pledged; zero if there is none. Only a
+// report from after the revoke tells, as a node begins no such reads once its log has that.
+NodeId AwaitedVoter(const CoordinatorInputs& in, const std::set<NodeId>& pledged) {
+  const Recruiting& recruiting = *in.cluster.recruiting();
+  if (in.raft.voters.current.size() != 2 || recruiting.accept_loss) {
+    return {};
+  }
+  for (NodeId voter : in.raft.voters.current) {
+    const NodeReport* report = AnyReport(in, voter);
+    if (in.cluster.MustPledge(voter) && !pledged.contains(voter) &&
+        (report == nullptr || report->known_epoch < recruiting.epoch ||
+         IsIndispensable(in, *report))) {
+      return voter;
+    }
+  }
+  return {};
+}
+
 // For people: who answers, but cannot pledge or lead yet.
 std::string StillReplaying(const CoordinatorInputs& in) {
   std::string text;
@@ -190,6 +214,7 @@ void Coordinator::AppointWithTail(const In& in, const std::vector<Recruit>& recr
     return;
   }
   if (LossAccepted(in.cluster) && !LagsTooFar(in, wanted.position.lsn) &&
+      !IsIndispensable(in, *best.report) &&
       (RevokedAsUnreachable(in.cluster, best.node) ||
        (HasBacklog(*best.report) && !in.cluster.recruiting()->accept_loss))) {
     AppointOne(in, recruits, wanted, out);  // the other would not serve soon
@@ -232,7 +257,7 @@ const Coordinator::Recruit& Coordinator::MostAdvanced(const In& in,
     if (LossAccepted(in.cluster) && !CanLead(in, *r.report)) {
       continue;  // what only it has is given up: that is what was accepted
     }
-    if (others_suffice && !others.contains(r.node)) {
+    if (others_suffice && !others.contains(r.node) && !IsIndispensable(in, *r.report)) {
       continue;
     }
     bool further = PGQUORUM_FAILOVER_BUG(kLongestWalWins) ? r.position.lsn > best->position.lsn
@@ -269,6 +294,11 @@ bool Coordinator::Complete(const In& in, const std::vector<Recruit>& recruits, O
   if (!complete) {
     out.waiting_for = "recruits for epoch " + ToString(recruiting.epoch) +
                       ", pledged so far: " + Names(in, pledged) + StillReplaying(in);
+    return false;
+  }
+  if (const NodeId voter = AwaitedVoter(in, pledged)) {
+    out.waiting_for =
+        in.cluster.NameOf(voter) + " to pledge: clients may have read its last commits";
     return false;
   }
   if (!whoever) {

@@ -55,6 +55,17 @@ bool MayLoseVote(const CoordinatorInputs& in, NodeId node) {
          2 * OtherVotersAnswering(in, node) > voters.size() - 1;
 }
 
+// With a third voter, a failover could omit what clients have read on one of the two. A node begins
+// no such reads once it knows of a third member, so only a report that has applied as much tells.
+bool MayAddVoter(const CoordinatorInputs& in) {
+  const std::vector<NodeId>& voters = in.raft.voters.current;
+  return voters.size() != 2 || std::ranges::all_of(voters, [&](NodeId voter) {
+           const NodeReport* report = AnyReport(in, voter);
+           return report != nullptr && !report->was_read &&
+                  report->applied_index >= in.cluster.applied_index();
+         });
+}
+
 }  // namespace
 
 bool Coordinator::StaysVoter(const In& in, const Member& member, Out& out) {
@@ -214,9 +225,9 @@ void Coordinator::HandleMembership(const In& in, Out& out) {
     if (!caught_up || FreshReport(in, id) == nullptr) {
       continue;
     }
-    if (shall_vote) {
+    if (shall_vote && MayAddVoter(in)) {
       change(RaftChange::Kind::kPromote, id);
-    } else if (member.state == MemberState::kJoining) {
+    } else if (!shall_vote && member.state == MemberState::kJoining) {
       Propose(in, out, SetMemberState{id, MemberState::kActive});
     }
   }

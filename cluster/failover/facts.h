@@ -100,6 +100,8 @@ struct LocalFacts {
   Timeline foreign_timeline;
   // What the last Promote has recorded. A promotion by hand may arrive at the appointed id too.
   Timeline ordered_timeline;
+  // Clients may read, or have read, all that this node wrote as the primary of this timeline.
+  Timeline readable_timeline;
   // The data directory is not the one that this node left: a backup_label, a copy from before the
   // last start, or WAL that ends below the state directory's mark. The last shows at the end of
   // replay: it comes together with the first replay_settled of a boot, never later. What only
@@ -226,11 +228,16 @@ struct AcceptDataDirectory {
 struct RejectDataDirectory {
   bool operator==(const RejectDataDirectory&) const = default;
 };
+// Durable before the fact shows it; zero takes it back. Fact: readable_timeline.
+struct MarkReadable {
+  Timeline timeline;
+  bool operator==(const MarkReadable&) const = default;
+};
 
 using Action = std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay,
                             WritePledge, SetUpstream, SetApplyDelay, SetSyncList, Promote,
                             WriteMarker, NudgeStandbys, Checkpoint, DemoteRestart, Rewind, Reclone,
-                            AcceptDataDirectory, RejectDataDirectory>;
+                            AcceptDataDirectory, RejectDataDirectory, MarkReadable>;
 std::string ToString(const Action& action);
 
 // The application_name of a standby: "node2.t7". It takes this name only when its position lies in

@@ -52,6 +52,9 @@ void ReadAppended(ByteReader& in, NodeReport& report) {
     codec::Read(in, report.received_record);
     codec::Read(in, report.backlog);
   }
+  if (in.ok() && !in.Finished()) {
+    codec::Read(in, report.was_read);
+  }
 }
 
 template <typename T>
@@ -101,6 +104,7 @@ std::string Encode(const NodeReport& report) {
       codec::Write(appended, *report.logins);
       codec::Write(appended, report.received_record);
       codec::Write(appended, report.backlog);
+      codec::Write(appended, report.was_read);
     }
   }
   return EncodeMessage(report) + std::move(appended).Take();

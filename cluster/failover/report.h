@@ -184,6 +184,8 @@ struct NodeReport {
   // Standby: a record that it has, and that an appointed primary wrote. Zero: none is certain.
   Position received_record;
   bool backlog = false;  // it knows where its WAL ends, but has not replayed that far
+  // Clients may have read commits here that no other node has (LocalFacts::readable_timeline).
+  bool was_read = false;
 
   bool operator==(const NodeReport&) const = default;
 };

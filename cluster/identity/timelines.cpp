@@ -40,6 +40,9 @@ std::string Timelines::Format() const {
   for (const auto& [key, field] : kTimelinesFields) {
     record.SetNumber(key, this->*field);
   }
+  if (readable != 0) {
+    record.SetNumber("readable", readable);
+  }
   return record.Format();
 }
 
@@ -59,6 +62,8 @@ Result<Timelines> Timelines::Parse(std::string_view text) {
     }
     timelines.*field = static_cast<uint32_t>(number.value());
   }
+  const Result<uint64_t> readable = record.value().GetNumber("readable");  // optional
+  timelines.readable = readable.ok() ? static_cast<uint32_t>(readable.value()) : 0;
   return timelines;
 }
 

@@ -37,9 +37,10 @@ enum class Origin : uint8_t {
 };
 
 struct Timelines {
-  uint32_t judged = 0;   // LastLife::newest of the last boot; 0: the directory is new to this node
-  uint32_t ordered = 0;  // of the last promotion that an entry of the Raft log ordered
-  uint32_t foreign = 0;  // from this timeline on the WAL is not the cluster's
+  uint32_t judged = 0;    // LastLife::newest of the last boot; 0: the directory is new to this node
+  uint32_t ordered = 0;   // of the last promotion that an entry of the Raft log ordered
+  uint32_t foreign = 0;   // from this timeline on the WAL is not the cluster's
+  uint32_t readable = 0;  // clients may read all that the node wrote on it, also without a majority
   bool operator==(const Timelines&) const = default;
 
   // Once a boot; durable before recovery begins, which wipes the traces out.

@@ -18,7 +18,8 @@ constexpr std::string_view kRestoredSpaces[] = {parameters::kParameterSpace, ale
 constexpr const char* kNamedSpaces[] = {alerts::kChannelSpace, failover::kRegionSpace};
 
 // The beginnings of names. A setting that is not listed is left out.
-constexpr std::string_view kRestoredSettings[] = {"append_batch_size",
+constexpr std::string_view kRestoredSettings[] = {"allow_unconfirmed_reads",
+                                                  "append_batch_size",
                                                   "appointment_timeout",
                                                   "async_gather_time",
                                                   "backup_",

@@ -61,8 +61,10 @@ bool AgentDriver::StepAgent(TimeNs now) {
         node_.options().state_directory + "/" + identity::kRaftDirectory,
         "this node lacked Raft entries that it had confirmed, and gets them again from the leader");
   }
-  agent_out_ = agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current(),
-                            reverts > reverts_handled_});
+  agent_out_ =
+      agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current(),
+                   reverts > reverts_handled_,
+                   node_.machine().HasVeto(node_.self(), node_.cluster().appointment().epoch)});
   if (agent_.state() != before) {
     ereport(LOG, (errmsg("pgquorum: %s -> %s%s%s", failover::ToString(before),
                          failover::ToString(agent_.state()), agent_.detail().empty() ? "" : ": ",

@@ -1,7 +1,7 @@
 set(failover_sim_sources
   bugs.cpp coverage.cpp sim_actions.cpp sim_chaos.cpp sim_checks.cpp sim_clients.cpp sim_figures.cpp
   sim_force_quorum.cpp sim_gray.cpp sim_pg.cpp
-  sim_raft.cpp sim_regions.cpp sim_scenarios.cpp sim_topology.cpp sim_worker.cpp world.cpp)
+  sim_raft.cpp sim_reads.cpp sim_regions.cpp sim_scenarios.cpp sim_topology.cpp sim_worker.cpp world.cpp)
 
 # The simulator over the policies, the state machine and the Raft core as they are shipped.
 pgquorum_pure_library(pgquorum_failover_sim ${failover_sim_sources}

@@ -35,6 +35,8 @@ constexpr CoreDefect kCore[] = {
     {"serve-before-settled", Bug::kServeBeforeSettled},
     {"ignore-lease", Bug::kIgnoreLease},
     {"names-without-timeline", Bug::kNamesWithoutTimeline},
+    {"waiters-readable", Bug::kWaitersReadable},
+    {"read-wal-omitted", Bug::kReadWalOmitted},
     {"longest-wal-wins", Bug::kLongestWalWins},
     {"recruit-off-by-one", Bug::kRecruitOffByOne},
     {"settle-without-barrier", Bug::kSettleWithoutBarrier},

@@ -64,6 +64,7 @@ constexpr const char* kNames[] = {
     "primary-lost-beside-backlog",
     "holder-reverted",
     "primary-reverted",
+    "read-without-majority",
     "kill-node",
     "kill-all",
     "kill-backend",

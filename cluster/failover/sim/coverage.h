@@ -67,6 +67,7 @@ enum class Point : std::size_t {
   kPrimaryLostBesideBacklog,
   kHolderReverted,
   kPrimaryReverted,
+  kReadWithoutMajority,
   // Faults.
   kKillNode,
   kKillAll,

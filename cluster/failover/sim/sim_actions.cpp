@@ -33,6 +33,13 @@ void World::Do(Node& node, const OpenGate&) {
 
 void World::Do(Node& node, const Admit& a) {
   node.pg.admission = a.who;
+  if (a.who == Admission::kClients && node.pg.state == PgState::kStandby) {
+    NoteReads(node);
+  }
+}
+
+void World::Do(Node& node, const MarkReadable& a) {
+  node.timelines.readable = a.timeline.value();
 }
 
 void World::Do(Node& node, const ClearUpstream&) {

@@ -157,6 +157,7 @@ void World::CheckSettled() {
     // From here on S1 holds anew.
     majority_lost_ = false;
     must_last_.clear();
+    read_rows_.clear();
   }
   settled_ = app.node;
   first_ack_of_settled_ = false;
@@ -165,6 +166,7 @@ void World::CheckSettled() {
     rows.insert(record.row);
   }
   CheckBoundedLoss(rows);
+  CheckReadsLast(node);
   bool loss_allowed = LossAllowed();
   for (uint64_t row : must_last_) {
     if (!rows.contains(row) && !loss_allowed) {

@@ -17,7 +17,7 @@ void World::ProposeCreate(const CreateCluster& create) {
 void World::AddClients() {
   AfterWorld(static_cast<TimeNs>(rng_.Between(5, 40)) * kMs, [this] {
     for (Node& node : nodes_) {
-      if (node.pg.state == PgState::kPrimary && node.pg_paused_until <= now_) {
+      if (node.pg.state == PgState::kPrimary && node.pg_paused_until <= now_ && !writes_paused_) {
         ClientWrite(node);
       }
     }

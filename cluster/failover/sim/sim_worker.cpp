@@ -161,6 +161,10 @@ LocalFacts World::Facts(Node& node) {
   f.repair_attempts = node.repair_attempts;
   f.foreign_timeline = Timeline(node.timelines.foreign);
   f.ordered_timeline = Timeline(node.timelines.ordered);
+  f.readable_timeline = Timeline(node.timelines.readable);
+  if (node.restored || !node.quarantine.empty()) {
+    read_rows_.erase(node.id);  // the only copy may be gone
+  }
   node.mark_compared = node.mark_compared || f.replay_settled;
   f.restored = node.restored && node.mark_compared && !bugs_.no_mark;
   f.wal_writable = !pg.disk_full;
@@ -203,6 +207,7 @@ TimeNs World::StepAgent(Node& node, TimeNs clock) {
   const uint64_t reverts = node.raft.core->metrics().reverts_noticed;
   node.raft.reverts_handled = facts.restored ? reverts : node.raft.reverts_handled;
   in.log_reverted = reverts > node.raft.reverts_handled;
+  in.has_veto = node.raft.machine->HasVeto(node.id, node.cluster->appointment().epoch);
   AgentOutput out = node.agent->Step(in);
   for (const Action& action : out.actions) {
     Trace("  " + std::to_string(node.id.value()) + " " + ToString(node.agent->state()) + ": " +

@@ -171,6 +171,10 @@ void World::Bootstrap() {
   auto [data, witnesses] = stretched_ ? kStretched[rng_.Below(std::size(kStretched))]
                                       : kSizes[rng_.Below(std::size(kSizes))];
   std::size_t delayed = rng_.Chance(1, 6) ? 1 : 0;
+  if (two_voters_) {
+    data = 2;
+    witnesses = delayed = 0;
+  }
   if (rng_.Chance(2, 3)) {
     snapshot_entries_ = rng_.Between(5, 40);
   }
@@ -208,6 +212,9 @@ void World::RunCalm() {
   }
   if (gray_) {
     CheckGrayFailure();
+  }
+  if (seed_ % 10 == 3) {
+    LoseMajority();
   }
   CheckFigures();
   if (violation_.empty()) {

@@ -294,6 +294,7 @@ class World {
   void Do(Node& node, const Reclone& a);
   void Do(Node& node, const AcceptDataDirectory& a);
   void Do(Node& node, const RejectDataDirectory& a);
+  void Do(Node& node, const MarkReadable& a);
 
   void SendReport(Node& node);
   void SendLease(Node& node, const LeaseRequest& request);
@@ -425,6 +426,11 @@ class World {
   void RevertPrimary(Node& primary);
   void RequestSwitchover(Node& asked, NodeId target);
 
+  // sim_reads.cpp
+  void NoteReads(const Node& node);
+  void CheckReadsLast(const Node& primary);
+  void LoseMajority();
+
   // sim_figures.cpp
   bool CanFailOver();
   void CheckFigures();
@@ -462,6 +468,8 @@ class World {
   bool stretched_ = seed_ % 10 == 4;                    // ... sim_regions.cpp's
   // ... and sim_gray.cpp's. In the other runs the members make no logins, as in older releases.
   bool gray_ = seed_ % 10 == 1 || seed_ % 10 >= 8;
+  bool two_voters_ = seed_ % 20 == 13;
+  bool writes_paused_ = false;
   bool remote_ack_promised_ = false;
   std::map<uint64_t, TimeNs> acknowledged_rows_;
   bool keep_exclusions_ = false;
@@ -470,10 +478,11 @@ class World {
   // What was committed, and the checks' view of it.
   std::vector<raft::Entry> committed_;
   ClusterState global_;
-  std::map<Epoch, TimeNs> revoked_at_;             // when each was revoked
-  std::set<std::pair<uint64_t, uint32_t>> leave_;  // (boot, timeline) that may be promoted
-  std::unordered_set<uint64_t> must_last_;         // rows acknowledged or read
-  NodeId settled_;                                 // primary of the latest settled appointment
+  std::map<Epoch, TimeNs> revoked_at_;                 // when each was revoked
+  std::set<std::pair<uint64_t, uint32_t>> leave_;      // (boot, timeline) that may be promoted
+  std::unordered_set<uint64_t> must_last_;             // rows acknowledged or read
+  std::map<NodeId, std::vector<uint64_t>> read_rows_;  // on former primaries, since the last settle
+  NodeId settled_;                                     // primary of the latest settled appointment
   bool first_ack_of_settled_ = false;
   bool ever_async_ = false;
   TimeNs longest_lease_ = 0;
