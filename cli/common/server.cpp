@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "cli/common/console.h"
+#include "cli/config/configuration.h"
 #include "base/storage/files.h"
 
 namespace pgquorum::cli {
@@ -43,24 +44,11 @@ std::string ControlValue(const std::string& text, const std::string& label) {
   return begin == std::string::npos ? "" : text.substr(begin, text.find('\n', begin) - begin);
 }
 
-// data_directory of a postgresql.conf, when a plain line sets it (Debian's always does).
-fs::path DataDirectoryOf(const fs::path& file) {
-  const Result<std::string> text = identity::ReadFile(file);
-  if (!text.ok()) {
-    return {};
-  }
-  std::istringstream lines(text.value());
-  for (std::string line; std::getline(lines, line);) {
-    if (!line.starts_with("data_directory")) {
-      continue;
-    }
-    const std::size_t open = line.find('\'');
-    const std::size_t close = line.find('\'', open + 1);
-    if (open != std::string::npos && close != std::string::npos) {
-      return Absolute(line.substr(open + 1, close - open - 1));
-    }
-  }
-  return {};
+// Patroni moves Debian's data_directory into an included file.
+bool IsConfigurationOf(const fs::path& config_directory, const fs::path& data) {
+  const std::optional<std::string> named =
+      Configuration::LoadReadable(config_directory).Value("data_directory");
+  return named && !named->empty() && Absolute(*named) == data;
 }
 
 }  // namespace
@@ -121,7 +109,7 @@ Result<ServerDirectory> FindServerDirectory(const fs::path& data) {
   for (const auto& version : fs::directory_iterator("/etc/postgresql", error)) {
     std::error_code inner;
     for (const auto& cluster : fs::directory_iterator(version.path(), inner)) {
-      if (DataDirectoryOf(cluster.path() / "postgresql.conf") == data) {
+      if (IsConfigurationOf(cluster.path(), data)) {
         return ServerDirectory{data, cluster.path()};
       }
     }

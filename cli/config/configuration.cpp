@@ -36,6 +36,7 @@ Result<std::vector<fs::path>> IncludedFiles(const fs::path& file, const ConfigLi
   return files;
 }
 
+// Returns the first error. Only the outermost file is read on after it.
 Status Read(const fs::path& file, bool from_auto_conf, int depth, Configuration& into) {
   if (depth > kMaxIncludeDepth) {
     return WrongState("configuration file " + file.string() + " is included too deeply")
@@ -45,6 +46,7 @@ Status Read(const fs::path& file, bool from_auto_conf, int depth, Configuration&
   if (!text.ok()) {
     return text.status();
   }
+  Status first;
   for (const ConfigLine& line : ParseConfig(text.value())) {
     if (!line.is_include()) {
       into.assignments.push_back({file, line, from_auto_conf});
@@ -54,12 +56,13 @@ Status Read(const fs::path& file, bool from_auto_conf, int depth, Configuration&
       for (std::size_t i = 0; status.ok() && i < files.value().size(); ++i) {
         status = Read(files.value()[i], from_auto_conf, depth + 1, into);
       }
-      if (!status.ok()) {
-        return status;
+      first = first.ok() ? status : first;
+      if (depth > 0 && !first.ok()) {
+        break;  // a file that includes itself twice would be read a thousand times
       }
     }
   }
-  return Status::Ok();
+  return first;
 }
 
 }  // namespace
@@ -71,6 +74,12 @@ Result<Configuration> Configuration::Load(const ServerDirectory& directory) {
     status = Read(directory.data / "postgresql.auto.conf", true, 0, configuration);
   }
   return status.ok() ? Result<Configuration>(std::move(configuration)) : status;
+}
+
+Configuration Configuration::LoadReadable(const fs::path& config_directory) {
+  Configuration configuration;
+  static_cast<void>(Read(config_directory / "postgresql.conf", false, 0, configuration));
+  return configuration;
 }
 
 std::optional<std::string> Configuration::Value(const std::string& name) const {

@@ -22,6 +22,9 @@ struct Configuration {
   // A missing postgresql.conf counts as empty. The cluster's pgquorum.conf is left out.
   static Result<Configuration> Load(const ServerDirectory& directory);
 
+  // Of postgresql.conf in that directory, whatever can be read of it and of its includes.
+  static Configuration LoadReadable(const fs::path& config_directory);
+
   // Of the last assignment. `name` is in lower case.
   std::optional<std::string> Value(const std::string& name) const;
 
