@@ -40,7 +40,7 @@ std::string ReloadObstacle(const ConfigFiles& files) {
     return "its configuration cannot be reloaded: " + files.error;
   }
   const bool included = files.Find("pgquorum.sync_generation") != nullptr;
-  return included ? "" : "its configuration does not include pgquorum.conf";
+  return included ? "" : "its pgquorum.conf is missing or damaged";
 }
 
 std::string ConnectionObstacle(const identity::Endpoint& address, bool tls) {

@@ -13,6 +13,7 @@
 #include "cli/config/configuration.h"
 #include "cli/common/console.h"
 #include "cluster/identity/member_rules.h"
+#include "cluster/identity/member_settings.h"
 #include "router/control.h"
 
 namespace pgquorum::cli {
@@ -23,18 +24,6 @@ struct Setting {
   std::string old_value;
   std::string new_value;
   const char* reason;
-};
-
-// Lowest values that hold a full cluster (16 members) and its workers. Higher ones stay.
-struct Minimum {
-  const char* name;
-  long value;
-  const char* reason;
-};
-constexpr Minimum kMinimums[] = {
-    {"max_wal_senders", 20, "a sender for every member, base backups and rewinds"},
-    {"max_replication_slots", 20, "a slot for every member"},
-    {"max_worker_processes", 16, "pgquorum's workers beside parallel query"},
 };
 
 // In every node's file, whatever was there. Times without a unit would be read in the parameter's
@@ -49,7 +38,7 @@ constexpr Fixed kFixed[] = {
     {"full_page_writes", "on", "pg_rewind needs it"},
     {"restart_after_crash", "on", "a crashed backend must not end the node"},
     {"recovery_target_timeline", "latest", "standbys follow a new primary"},
-    {"wal_receiver_status_interval", "1s", "lag is known to a second"},
+    {"wal_receiver_status_interval", identity::kStatusInterval, "lag is known to a second"},
 };
 
 // A witness's server holds nothing: it only has to be there, small and quiet.
@@ -157,7 +146,7 @@ class Planner {
 
   // Also when it is high enough: what stands in the source's managed block, which a base backup
   // brings along, goes with that block.
-  void AtLeast(const Minimum& minimum) {
+  void AtLeast(const identity::Minimum& minimum) {
     Set(minimum.name, std::to_string(std::max(Number(Now(minimum.name)), minimum.value)),
         minimum.reason);
   }
@@ -191,7 +180,7 @@ std::string ListenAddresses(const Planner& planner, const NodePlan& plan) {
 void PlanReplication(Planner& planner, const NodePlan& plan) {
   planner.Set("wal_level", Lower(planner.Now("wal_level")) == "logical" ? "logical" : "replica",
               "streaming replication");
-  for (const Minimum& minimum : kMinimums) {
+  for (const identity::Minimum& minimum : identity::kMinimums) {
     planner.AtLeast(minimum);
   }
   for (const Fixed& fixed : kFixed) {
@@ -201,9 +190,9 @@ void PlanReplication(Planner& planner, const NodePlan& plan) {
   if (!plan.checksums) {
     planner.Set("wal_log_hints", "on", "pg_rewind needs it, as there are no page checksums");
   }
-  // WAL back to the last common checkpoint must still exist when an old primary is rewound.
   const std::string keep = planner.Now("wal_keep_size");
-  planner.Set("wal_keep_size", Number(keep) == 0 && !keep.starts_with("0.") ? "512MB" : keep,
+  planner.Set("wal_keep_size",
+              Number(keep) == 0 && !keep.starts_with("0.") ? identity::kWalKeepSize : keep,
               "an old primary is rewound with it");
 }
 

@@ -30,9 +30,10 @@
 
 namespace pgquorum::identity {
 
-inline constexpr char kMarkerFile[] = "pgquorum.member";    // in the data directory
-inline constexpr char kNodeConfigFile[] = "pgquorum.conf";  // in the data directory
-inline constexpr char kIdentityFile[] = "identity";         // the rest in the state directory
+inline constexpr char kMarkerFile[] = "pgquorum.member";           // in the data directory
+inline constexpr char kNodeConfigFile[] = "pgquorum.conf";         // in the data directory
+inline constexpr char kDefaultsFile[] = "pgquorum.defaults.conf";  // likewise
+inline constexpr char kIdentityFile[] = "identity";  // the rest in the state directory
 inline constexpr char kIntentFile[] = "intent";
 inline constexpr char kRepairedFile[] = "repaired";
 inline constexpr char kDemoteFile[] = "demote";

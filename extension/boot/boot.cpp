@@ -5,8 +5,10 @@
 extern "C" {
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
+#include "utils/pidfile.h"
 #include "utils/timestamp.h"
 }
 
@@ -18,6 +20,7 @@ extern "C" {
 #include "extension/boot/archive_module.h"
 #include "extension/boot/last_life.h"
 #include "cluster/identity/member.h"
+#include "extension/boot/member_defaults.h"
 #include "extension/boot/reexec.h"
 #include "extension/boot/repair.h"
 #include "extension/boot/service_manager.h"
@@ -228,10 +231,17 @@ Status ApplyBootConfiguration() {
   if (status.ok() && !identity::FileExists(parameters)) {
     status = identity::WriteFileDurably(parameters, "");
   }
+  if (status.ok() && g_membership->kind == Membership::Kind::kMember) {
+    status = InstallMemberDefaults(g_membership->identity, g_membership->marker.state_directory);
+  }
   if (!status.ok()) {
     return status;
   }
+  const int port_before = PostPortNumber;
   ReadConfigurationAgain();
+  if (PostPortNumber != port_before) {
+    AddToDataDirLockFile(LOCK_FILE_LINE_PORT, std::to_string(PostPortNumber).c_str());
+  }
   if (guc::sync_generation != kBootSyncGeneration) {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState,
                          "the configuration does not include \"pgquorum.conf\" of the data "

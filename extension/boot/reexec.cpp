@@ -14,6 +14,7 @@ extern "C" {
 #include <string>
 #include <vector>
 
+#include "extension/boot/member_defaults.h"
 #include "extension/boot/reexec.h"
 #include "base/storage/files.h"
 #include "cluster/identity/identity.h"
@@ -127,8 +128,8 @@ std::string Reexec() {
     return "a shutdown was requested";
   }
   AppendOnce(*g_command_line, "-D", DataDir);
-  if (std::string(DataDir) + "/postgresql.conf" != ConfigFileName) {
-    AppendOnce(*g_command_line, "-c", std::string("config_file=") + ConfigFileName);
+  if (std::string(DataDir) + "/postgresql.conf" != UserConfigFile()) {
+    AppendOnce(*g_command_line, "-c", std::string("config_file=") + UserConfigFile());
   }
   std::vector<char*> arguments;
   for (std::string& argument : *g_command_line) {

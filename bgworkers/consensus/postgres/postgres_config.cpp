@@ -81,9 +81,7 @@ Status SettingsFile::CheckInForce() const {
     return Status::Error(sqlstate::kObjectNotInPrerequisiteState,
                          std::string("setting \"") + name + "\" is not in force")
         .WithDetail("It is " + QuoteSetting(actual) + " instead of " + QuoteSetting(expected) + ".")
-        .WithHint(
-            "Remove it from postgresql.auto.conf, and include pgquorum.conf last in "
-            "postgresql.conf.");
+        .WithHint("Check pg_file_settings for an error, and the server's command line.");
   };
   Status status = check("primary_conninfo", written_.primary_conninfo);
   if (status.ok()) {

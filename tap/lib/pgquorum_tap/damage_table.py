@@ -100,6 +100,7 @@ STATE = "data.pgquorum/"
 ROWS = [
     Row("data/pgquorum.member", refused=ALL, remedy=copy_from_conf),
     Row("data/pgquorum.conf", either=ALL, remedy=remove_file),
+    Row("data/pgquorum.defaults.conf"),
     Row("data/pgquorum.parameters.conf", either=CONTENT, remedy=empty_file),
     Row("data/pgquorum.starts"),
     Row("data/standby.signal"),

@@ -361,7 +361,8 @@ WRITERS = {
     the_raft_log_and_its_snapshots: "raft/log-* raft/newest-* raft/snapshot-* raft/spare-*",
     the_node_is_not_healthy_meanwhile: "",
     the_pledge: "pledge pledge.given",
-    the_files_of_a_start: "conf/* data_directory parameters.trial data/pgquorum.starts data/standby.signal",
+    the_files_of_a_start: "conf/* data_directory parameters.trial data/pgquorum.starts data/standby.signal "
+                          "data/pgquorum.defaults.conf",
     the_files_of_the_data_directory: "data/pgquorum.parameters.conf data/pgquorum.conf data/pgquorum.fallback.conf",
     the_sign_of_a_drain: "drained",
     the_record_of_callbacks: "callbacks",
