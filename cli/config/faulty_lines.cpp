@@ -1,5 +1,6 @@
 #include "cli/config/faulty_lines.h"
 
+#include "base/managed_block.h"
 #include "cli/common/console.h"
 #include "cli/config/configuration.h"
 #include "cli/text/display.h"
@@ -22,10 +23,14 @@ Result<FaultyLines> FindFaultyLines(const ServerDirectory& directory) {
     return configuration.status();
   }
   FaultyLines lines;
-  for (const Assignment& assignment : configuration.value().assignments) {
-    lines.Check(assignment.line.spelling,
-                assignment.file.string() + ":" + std::to_string(assignment.line.number));
+  std::vector<managed_block::Line> all;
+  for (const auto& [file, line, from_auto_conf] : configuration.value().assignments) {
+    all.push_back(
+        {line.name, line.value, file.string() + ":" + std::to_string(line.number), line.in_block});
+    lines.Check(line.spelling, all.back().place);
   }
+  const Result<std::string> text = ReadConfigFile(directory.config / "postgresql.conf");
+  lines.overridden = managed_block::OverriddenLines(all, text.ok() ? text.value() : "");
   return lines;
 }
 

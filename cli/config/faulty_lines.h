@@ -1,4 +1,4 @@
-// Lines of a server's configuration that are meant for pgquorum and cannot take effect.
+// Lines of a server's configuration that cannot take effect because of pgquorum.
 #pragma once
 
 #include <string>
@@ -16,6 +16,7 @@ struct FaultyLines {
 
   std::vector<std::string> fatal;  // PostgreSQL does not start with them
   std::vector<std::string> ignored;
+  std::vector<std::string> overridden;  // by pgquorum's block; known only from the files themselves
 };
 
 Result<FaultyLines> FindFaultyLines(const ServerDirectory& directory);

@@ -179,9 +179,16 @@ Result<doctor::Settings> AskServerSettings(Connection& connection, const std::st
     settings.value().merge(trusted.value());
   }
   Result<FaultyLines> lines = AskFaultyLines(connection);
-  if (!lines.ok() && !data.empty()) {
+  if (!data.empty()) {
     const Result<ServerDirectory> directory = FindServerDirectory(Absolute(data));
-    lines = directory.ok() ? FindFaultyLines(directory.value()) : directory.status();
+    const Result<FaultyLines> local =
+        directory.ok() ? FindFaultyLines(directory.value()) : directory.status();
+    if (!lines.ok()) {
+      lines = local;
+    }
+    if (local.ok()) {
+      std::ranges::copy(local.value().overridden, std::back_inserter(lines.value().ignored));
+    }
   }
   if (settings.ok() && lines.ok()) {
     settings.value()["fatal_lines"] = JoinWords(lines.value().fatal, " ");

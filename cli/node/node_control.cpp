@@ -188,6 +188,7 @@ Status NodeStart(const StartOptions& options) {
   }
   if (const Result<FaultyLines> lines = FindFaultyLines(node.value().directory); lines.ok()) {
     std::ranges::for_each(lines.value().ignored, Warn);
+    std::ranges::for_each(lines.value().overridden, Warn);
   }
   const auto running = FindRunningServer(node.value().directory.data);
   Say("server started" + (running ? ", process " + std::to_string(running->pid) : "") +

@@ -100,6 +100,12 @@ constexpr std::pair<std::string_view, const char*> kBuiltIn[] = {
     {"wal_retrieve_retry_interval", "5000"},
 };
 
+const char* BuiltIn(const std::string& name) {
+  const auto* found = std::find_if(std::begin(kBuiltIn), std::end(kBuiltIn),
+                                   [&](const auto& known) { return known.first == name; });
+  return found == std::end(kBuiltIn) ? "" : found->second;
+}
+
 // The server takes "0x10", "1e2" and "0MB" too.
 long Number(const std::string& value) {
   char* end = nullptr;
@@ -134,20 +140,41 @@ class Planner {
     return !IsGiven(name) && last != lines.rend() && last->line.in_block;
   }
 
-  std::string Now(const std::string& name) const {
-    const auto* built_in = std::find_if(std::begin(kBuiltIn), std::end(kBuiltIn),
-                                        [&](const auto& known) { return known.first == name; });
-    return Chosen(name).value_or(built_in == std::end(kBuiltIn) ? "" : built_in->second);
+  std::string Now(const std::string& name) const { return Chosen(name).value_or(BuiltIn(name)); }
+
+  // The values of the user's own lines, in the order of reading.
+  std::vector<std::string> UserValues(const std::string& name) const {
+    std::vector<std::string> values;
+    for (const Assignment& one : configuration_.assignments) {
+      if (one.line.name == name && !one.line.in_block) {
+        values.push_back(one.line.value);
+      }
+    }
+    for (const auto& [own_name, value] : own_) {
+      if (own_name == name) {
+        values.push_back(value);
+      }
+    }
+    return values;
   }
 
+  // Not if the value holds without the block: an edit in the usual place would then have no effect.
   void Set(const std::string& name, const std::string& value, const char* reason) {
+    const std::vector<std::string> theirs = UserValues(name);
+    if (value != (theirs.empty() ? BuiltIn(name) : theirs.back())) {
+      Pin(name, value, reason);
+    }
+  }
+
+  void Pin(const std::string& name, const std::string& value, const char* reason) {
     settings_.push_back({name, Now(name), value, reason});
   }
 
   // Also when it is high enough: what stands in the source's managed block, which a base backup
   // brings along, goes with that block.
   void AtLeast(const identity::Minimum& minimum) {
-    Set(minimum.name, std::to_string(std::max(Number(Now(minimum.name)), minimum.value)),
+    const std::string now = Now(minimum.name);
+    Set(minimum.name, Number(now) < minimum.value ? std::to_string(minimum.value) : now,
         minimum.reason);
   }
 
@@ -178,8 +205,8 @@ std::string ListenAddresses(const Planner& planner, const NodePlan& plan) {
 }
 
 void PlanReplication(Planner& planner, const NodePlan& plan) {
-  planner.Set("wal_level", Lower(planner.Now("wal_level")) == "logical" ? "logical" : "replica",
-              "streaming replication");
+  const std::string level = planner.Now("wal_level");
+  planner.Set("wal_level", Lower(level) == "logical" ? level : "replica", "streaming replication");
   for (const identity::Minimum& minimum : identity::kMinimums) {
     planner.AtLeast(minimum);
   }
@@ -272,7 +299,7 @@ void PlanSettings(Planner& planner, const NodePlan& plan) {
   planner.Set("shared_preload_libraries",
               AddLibrary(planner.Now("shared_preload_libraries"), "pgquorum"),
               "the cluster runs inside the server");
-  planner.Set("pgquorum.state_directory", plan.state.string(),
+  planner.Pin("pgquorum.state_directory", plan.state.string(),
               "identity, certificates and Raft log of this node");
   planner.Set("listen_addresses", ListenAddresses(planner, plan), "the address of --listen");
   planner.Set("port", std::to_string(plan.listen.port), "the port of --listen");
@@ -370,6 +397,10 @@ void RemoveConflicts(Editor& editor, const ServerDirectory& directory,
 void EditSettings(Editor& editor, const ServerDirectory& directory, const Planner& planner) {
   std::vector<std::string> lines;
   for (const Setting& setting : planner.settings()) {
+    const std::vector<std::string> theirs = planner.UserValues(setting.name);
+    for (const std::string& value : std::set(theirs.begin(), theirs.end())) {
+      lines.push_back(managed_block::ReplacedNote(setting.name, value));
+    }
     lines.push_back(setting.name + " = " + QuoteSetting(setting.new_value));
     if (setting.old_value != setting.new_value) {
       Say("  postgresql.conf: " + setting.name + " = " + ShownValue(setting.new_value) + " (was " +

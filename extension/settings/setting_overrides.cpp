@@ -15,14 +15,19 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "base/managed_block.h"
+#include "base/storage/files.h"
 #include "cluster/failover/setting_names.h"
 #include "cluster/identity/identity.h"
 #include "cluster/identity/start_guard.h"
+#include "extension/boot/member_defaults.h"
 #include "extension/settings/setting_overrides.h"
 #include "extension/settings/managed_settings.h"
 #include "pgcommon/boundary.h"
@@ -166,6 +171,37 @@ void WarnOfFault(const ConfigVariable& line, std::string& now, const std::string
   }
 }
 
+std::vector<std::string> LinesBehindBlock(const ConfigVariable* head) {
+  const Result<std::string> read =
+      identity::ReadFile(boot::UserConfigFile(), std::size_t{16} << 20);
+  const std::string text = read.ok() ? read.value() : "";
+  std::vector<managed_block::Line> lines;
+  for (const ConfigVariable* line = head; line != nullptr; line = line->next) {
+    const std::string file = line->name == nullptr ? "" : line->filename;
+    if (file.empty() || file.starts_with(std::string(DataDir) + "/pgquorum.")) {
+      continue;
+    }
+    std::string name = line->name;
+    std::ranges::transform(name, name.begin(), [](unsigned char c) { return pg_ascii_tolower(c); });
+    lines.push_back(
+        {name, line->value, file + ":" + std::to_string(line->sourceline),
+         file == boot::UserConfigFile() &&
+             managed_block::Contains(text, static_cast<std::size_t>(line->sourceline))});
+  }
+  return managed_block::OverriddenLines(lines, text);
+}
+
+void WarnOfLinesBehindBlock(const ConfigVariable* head, std::string& now,
+                            const std::string& before) {
+  static std::vector<std::string> sentences;  // static: the calls below may raise
+  pg::ErrorText ignored;
+  if (pg::Attempt([&] { sentences = LinesBehindBlock(head); }, ignored)) {
+    for (const std::string& sentence : sentences) {
+      WarnOnce(sentence.c_str(), now, before);
+    }
+  }
+}
+
 // Names the user's lines that have no effect, or that would keep the server from starting.
 void ReportOverriddenLines() {
   static std::string reported;
@@ -193,6 +229,7 @@ void ReportOverriddenLines() {
       }
     }
   }
+  WarnOfLinesBehindBlock(head, now, reported);
   if (libraries != nullptr && !managed_settings::ListsPgquorum(libraries->value)) {
     WarnOnce(psprintf("parameter %s lacks pgquorum, without which this server will not start",
                       Location(*libraries)),

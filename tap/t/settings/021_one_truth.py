@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """The configuration files say what is in force, and the commands that change them say what came of it."""
-from pgquorum_tap import main
+from pgquorum_tap import main, wait_for
 from pgquorum_tap.by_hand import ByHand
+from pgquorum_tap.cluster import pgquorum
+from pgquorum_tap.machine import Machine, append
 from pgquorum_tap.operating import await_promotable, await_rows
 
 
@@ -36,4 +38,24 @@ def a_template_replaces_the_configuration(test):
     assert not cluster.sql("SELECT node_id, name FROM system.cluster_parameters WHERE pending_restart AND node_id = 'node1'")
 
 
-main(a_template_replaces_the_configuration)
+def an_edit_takes_effect_or_is_named(test):
+    node = Machine(test).initdb()
+    file = node.data / "postgresql.conf"
+    append(file, "shared_preload_libraries = 'auto_explain'\ninclude_dir 'conf.d'\n")
+    append(node.data / "conf.d/own.conf", "")
+    node.init()
+    assert "has no effect" not in pgquorum("node", "start", "--data", node.data).stderr
+    node.await_healthy(1)
+    file.write_text(file.read_text().replace("#wal_level = replica", "wal_level = logical"))
+    append(node.data / "conf.d/own.conf", "# More senders.\nmax_wal_senders = 30\n")
+    named = f'{node.data}/conf.d/own.conf:2: "max_wal_senders" has no effect'
+    node.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: named in (node.state / "server.log").read_text(), "the server log names the line")
+    assert named in pgquorum("doctor", "--json", "--data", node.data, check=False).stdout.replace('\\"', '"')
+    pgquorum("node", "stop", "--data", node.data)
+    said = pgquorum("node", "start", "--data", node.data).stderr
+    assert named in said and said.count("has no effect") == 1, said
+    node.await_value("SHOW wal_level", "logical")
+
+
+main(a_template_replaces_the_configuration, an_edit_takes_effect_or_is_named)
