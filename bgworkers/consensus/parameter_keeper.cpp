@@ -59,6 +59,26 @@ Status Validate(const std::string& name, const std::string& value) {
   });
 }
 
+// PostgreSQL flags a pending restart only at a reload, by the same call. Here it changes no value.
+void NoteUnreadLine(const config_generic& setting, const ConfigLine* line) {
+  if (line != nullptr && setting.context == PGC_POSTMASTER) {
+    static_cast<void>(Guarded("not applied", [&] {
+      (void)set_config_option(setting.name, line->value.c_str(), PGC_SIGHUP, PGC_S_FILE,
+                              GUC_ACTION_SET, /*changeVal=*/false, DEBUG5, false);
+    }));
+  }
+}
+
+bool AwaitsRestart(const config_generic& setting, const ConfigLine* line,
+                   const ConfigFiles& files) {
+  if (line != nullptr) {
+    return (setting.status & GUC_PENDING_RESTART) != 0;
+  }
+  // The server leaves its flag set when a line goes before it came into force.
+  return setting.source == PGC_S_FILE && setting.context == PGC_POSTMASTER &&
+         (files.error.empty() || (setting.status & GUC_PENDING_RESTART) != 0);
+}
+
 ParameterState StateOf(const std::string& name, const config_generic& setting,
                        const ConfigLine* line) {
   ParameterState state;
@@ -68,9 +88,6 @@ ParameterState StateOf(const std::string& name, const config_generic& setting,
   const bool per_session = setting.context == PGC_BACKEND || setting.context == PGC_SU_BACKEND;
   state.setting =
       per_session && line != nullptr ? state.configured : Shortened(SettingInForce(setting.name));
-  // The server leaves the flag set when a line goes before it came into force.
-  state.pending_restart = (setting.status & GUC_PENDING_RESTART) != 0 &&
-                          (line != nullptr || setting.source == PGC_S_FILE);
   return state;
 }
 
@@ -195,11 +212,6 @@ std::string ParameterKeeper::Problem(const std::string& name, const ConfigFiles&
 }
 
 void ParameterKeeper::Refresh(const ConfigFiles& files) {
-  // With an error in the files no reload will succeed; Problem() tells.
-  if (Reloaded() || !files.error.empty()) {
-    stale_reload_.reset();
-    report_.applied_index = written_index_;
-  }
   seen_index_ = written_index_;  // a write that failed is tried again
   report_.states.clear();
   int count = 0;
@@ -211,18 +223,43 @@ void ParameterKeeper::Refresh(const ConfigFiles& files) {
         std::find_if(kLimits.begin(), kLimits.end(),
                      [&name](const parameters::Limit& l) { return name == l.name; });
     const bool of_cluster = written_ && written_->contains(name);
-    if (!of_cluster && limit == kLimits.end() && (setting.status & GUC_PENDING_RESTART) == 0) {
+    const ConfigLine* line = files.Find(name);
+    NoteUnreadLine(setting, line);
+    const bool pending = AwaitsRestart(setting, line, files);
+    if (!of_cluster && limit == kLimits.end() && !pending) {
       continue;
     }
-    ParameterState state = StateOf(name, setting, files.Find(name));
+    ParameterState state = StateOf(name, setting, line);
+    state.pending_restart = pending;
     if (limit != kLimits.end()) {
-      JudgeLimit(static_cast<std::size_t>(limit - kLimits.begin()), setting, files.Find(name),
-                 state);
-    } else if (!of_cluster && !state.pending_restart) {
-      continue;
+      JudgeLimit(static_cast<std::size_t>(limit - kLimits.begin()), setting, line, state);
     }
-    state.problem = Problem(name, files);
+    state.problem = of_cluster && setting.source == PGC_S_ARGV
+                        ? "overridden by the server's command line"
+                        : Problem(name, files);
     report_.states.push_back(std::move(state));
+  }
+  CheckStart(files);
+  // With an error in the files no reload will succeed; Problem() tells.
+  if ((Reloaded() || !files.error.empty()) && !start_check_.running()) {
+    stale_reload_.reset();
+    report_.applied_index = written_index_;
+  }
+}
+
+void ParameterKeeper::CheckStart(const ConfigFiles& files) {
+  if (!PendingRestart()) {
+    start_check_.Forget();
+    return;
+  }
+  start_check_.Follow(files);
+  const std::string problem =
+      start_check_.running() ? parameters::kStartUnchecked : start_check_.problem();
+  for (ParameterState& state : report_.states) {
+    if (state.pending_restart && !problem.empty() &&
+        (state.problem.empty() || !start_check_.running())) {
+      state.problem = Shortened(problem);
+    }
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include "bgworkers/consensus/postgres/postgres_facts.h"
 #include "bgworkers/consensus/postgres/postgres_files.h"
+#include "bgworkers/consensus/start_check.h"
 #include "cluster/failover/cluster_state.h"
 #include "cluster/failover/report.h"
 #include "cluster/policy/standby_limits.h"
@@ -42,6 +43,7 @@ class ParameterKeeper {
   void RecordPrimaryLimits(const parameters::Limits& limits, Timeline timeline,
                            const PostgresFacts& pg);
   std::string Problem(const std::string& name, const ConfigFiles& files) const;
+  void CheckStart(const ConfigFiles& files);
   std::string StateFile(const char* name) const { return state_directory_ + "/" + name; }
 
   std::string data_directory_;
@@ -57,6 +59,7 @@ class ParameterKeeper {
   std::optional<parameters::Limits> recorded_;
   failover::TimeNs too_low_since_ = 0;
   failover::ParameterReport report_;
+  StartCheck start_check_;
 };
 
 }  // namespace pgquorum::consensus

@@ -12,6 +12,7 @@
 #include "cli/common/rows_json.h"
 #include "cli/common/sql.h"
 #include "backup/archive/task.h"
+#include "cluster/policy/parameter_policy.h"
 
 namespace pgquorum::cli {
 namespace {
@@ -45,6 +46,25 @@ constexpr char kPending[] =
     "SELECT string_agg(name || ' on ' || node_id, ', ' ORDER BY name, node_id) "
     "FROM system.cluster_parameters WHERE pending_restart";
 
+// The first problem that begins with $1, of the nodes that $2 lists.
+constexpr char kStartProblem[] =
+    "SELECT node_id || ', with ' || string_agg(name, ', ' ORDER BY name) || ' changed: ' || "
+    "problem "
+    "FROM system.cluster_parameters WHERE pending_restart AND starts_with(problem, $1) "
+    "AND node_id = ANY (string_to_array($2, ' ')) GROUP BY node_id, problem ORDER BY 1 LIMIT 1";
+
+// What one restart should have brought into force on the nodes that $1 lists.
+constexpr char kStillPending[] =
+    "SELECT string_agg(name || ' on ' || node_id, ', ' ORDER BY name, node_id) "
+    "FROM system.cluster_parameters WHERE pending_restart "
+    "AND node_id = ANY (string_to_array($1, ' ')) AND name NOT IN ('max_connections', "
+    "'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions', "
+    "'max_locks_per_transaction')";
+
+// A node looks at its files once a second, and reports with the next heartbeat.
+constexpr std::chrono::milliseconds kInspectionTime{1300};
+constexpr std::chrono::seconds kStartCheckTime{8};
+
 // A standby may restart before it has replayed the new primary's first checkpoint.
 constexpr int kLoweringRounds = 4;
 
@@ -76,6 +96,28 @@ Result<Rows> Ask(const RestartOptions& options, const char* query,
 bool IsStandbyCluster(const RestartOptions& options) {
   Result<Connection> connection = ConnectTo(options.target);
   return connection.ok() && PairRole(connection.value()) == "standby";
+}
+
+// The extension of release 0.1.0 has no such view.
+bool KnowsParameters(const RestartOptions& options) {
+  const Result<Rows> known =
+      Ask(options, "SELECT WHERE to_regclass('system.cluster_parameters') IS NOT NULL");
+  return known.ok() && !known.value().values.empty();
+}
+
+// The query's first value; empty if there is none.
+std::string AskText(const RestartOptions& options, const char* query,
+                    const std::vector<std::string>& parameters) {
+  const Result<Rows> rows = Ask(options, query, parameters);
+  return rows.ok() && !rows.value().values.empty() ? rows.value().values[0][0].value_or("") : "";
+}
+
+Status NotInForce(const std::string& pending) {
+  return WrongState("not every parameter has come into force")
+      .WithDetail("Still pending: " + OneLine(pending) + ".")
+      .WithHint(
+          "The server logs say why. Correct the value, or try again with: pgquorum cluster "
+          "restart --pending");
 }
 
 // Standbys first.
@@ -121,6 +163,10 @@ class RollingRestart {
 
   Status Plan() {
     standby_cluster_ = IsStandbyCluster(options_);
+    knows_parameters_ = KnowsParameters(options_);
+    if (knows_parameters_) {
+      Pause(kInspectionTime);  // the caller may just have changed a file
+    }
     Result<Members> members = Members();
     AwaitUntil(std::chrono::steady_clock::now() + kReconnectTime, kInterval, [&] {
       members = Look(options_);
@@ -155,7 +201,7 @@ class RollingRestart {
         left_.push_back(member.name);
       }
     }
-    return Status::Ok();
+    return knows_parameters_ ? CheckStarts() : Status::Ok();
   }
 
   Status Run() {
@@ -196,16 +242,40 @@ class RollingRestart {
         .count();
   }
 
+  Status CheckStarts() const {
+    const std::string nodes = List(left_, " ");
+    AwaitUntil(After(kStartCheckTime), kInterval, [&] {
+      return AskText(options_, kStartProblem, {parameters::kStartUnchecked, nodes}).empty();
+    });
+    const std::string problem = AskText(options_, kStartProblem, {parameters::kCannotStart, nodes});
+    return problem.empty() ? Status::Ok()
+                           : WrongState("a node cannot start with its new configuration")
+                                 .WithDetail(OneLine(problem) + ".")
+                                 .WithHint("Nothing was restarted. Correct the value first.");
+  }
+
+  // A node that has fallen back to its former values shows what the others would do.
+  Status CheckRestarted() const {
+    const std::string pending = knows_parameters_ && !done_.empty()
+                                    ? AskText(options_, kStillPending, {List(done_, " ")})
+                                    : "";
+    return pending.empty() ? Status::Ok() : NotInForce(pending);
+  }
+
   // `successor`: who takes over from a primary; empty: the cluster chooses.
   Status RestartLeft(const std::string& successor = "") {
     while (!left_.empty()) {
       const std::string node = left_.front();
+      if (Status s = CheckRestarted(); !s.ok()) {
+        return s;
+      }
       const auto step = std::chrono::steady_clock::now();
       Say("Restarting " + node);
       if (Status s = Restart(node, successor); !s.ok()) {
         return s;
       }
       left_.erase(left_.begin());
+      done_.push_back(node);
       const int64_t took = Milliseconds(step);
       Say(node + " is back and healthy after " + std::to_string(took) + " ms" +
           (left_.empty() ? "" : "; left: " + List(left_, ", ")));
@@ -216,10 +286,8 @@ class RollingRestart {
 
   // Brings into force what one restart of each node could not, and fails if something is left.
   Status FinishParameters() {
-    const Result<Rows> known =
-        Ask(options_, "SELECT WHERE to_regclass('system.cluster_parameters') IS NOT NULL");
-    if (!known.ok() || known.value().values.empty()) {
-      return known.status();  // the extension is not updated yet
+    if (!knows_parameters_) {
+      return Status::Ok();
     }
     for (int round = 0; round < kLoweringRounds; ++round) {
       if (Status s = LowerLimits(); !s.ok()) {
@@ -230,11 +298,7 @@ class RollingRestart {
     if (!pending.ok() || !pending.value().values[0][0]) {
       return pending.status();
     }
-    return WrongState("not every parameter has come into force")
-        .WithDetail("Still pending: " + OneLine(pending.value().values[0][0].value_or("")) + ".")
-        .WithHint(
-            "The server logs say why. Correct the value, or try again with: pgquorum cluster "
-            "restart --pending");
+    return NotInForce(pending.value().values[0][0].value_or(""));
   }
 
   // Restarts the nodes that can have their limits now. If there is none, moves the primary first.
@@ -338,9 +402,11 @@ class RollingRestart {
 
   const RestartOptions& options_;
   std::vector<std::string> left_;
+  std::vector<std::string> done_;
   Json restarted_ = Json::array();
   std::string primary_;
   bool standby_cluster_ = false;
+  bool knows_parameters_ = false;
   bool lowered_ = false;
   int64_t total_ms_ = 0;
 };

@@ -19,6 +19,10 @@ inline constexpr char kLoweringKey[] = "boot";
 
 // In the data directory, so that a base backup brings it; pgquorum.conf includes it.
 inline constexpr char kParameterFile[] = "pgquorum.parameters.conf";
+
+// The problems of a parameter that waits for a restart. A reason follows the first.
+inline constexpr char kCannotStart[] = "the server would not start: ";
+inline constexpr char kStartUnchecked[] = "the start with this value is being checked";
 // In the state directory: copies of that file, from a start that is under way and from the last
 // start that succeeded.
 inline constexpr char kTrialFile[] = "parameters.trial";

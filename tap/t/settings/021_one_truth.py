@@ -58,4 +58,21 @@ def an_edit_takes_effect_or_is_named(test):
     node.await_value("SHOW wal_level", "logical")
 
 
-main(a_template_replaces_the_configuration, an_edit_takes_effect_or_is_named)
+def a_rolling_restart_knows_that_the_nodes_can_start(test):
+    cluster = three_nodes(test)
+    started = "SELECT boot_id FROM system.cluster_members ORDER BY node_id"
+    boots = cluster.sql(started)
+    restart = ("cluster", "restart", "--data", cluster.nodes["node1"].data)
+    for name, value, cause in (("shared_preload_libraries", "pgquorum, no_such_library", "no_such_library"),
+                               ("shared_buffers", "'4096GB'", "cannot give")):
+        cluster.sql(f"ALTER SYSTEM SET {name} = {value}", node="node3")
+        refused = pgquorum(*restart, check=False)
+        assert refused.returncode == 1 and "node3" in refused.stderr and cause in refused.stderr, refused
+        cluster.sql(f"ALTER SYSTEM RESET {name}", node="node3")
+    assert cluster.sql(started) == boots
+    cluster.sql("ALTER SYSTEM SET shared_buffers = '24MB'", node="node3")
+    assert pgquorum(*restart, "--pending").stdout.startswith("1 restarted")
+    assert cluster.value("SHOW shared_buffers", node="node3") == "24MB"
+
+
+main(a_template_replaces_the_configuration, an_edit_takes_effect_or_is_named, a_rolling_restart_knows_that_the_nodes_can_start)

@@ -1,0 +1,85 @@
+#include "bgworkers/consensus/start_check.h"
+
+#include "pgcommon/pg.h"
+
+extern "C" {
+#include "miscadmin.h"
+#include "utils/guc.h"
+}
+
+#include <sys/mman.h>
+
+#include <cstdlib>
+#include <utility>
+
+#include "base/program_output.h"
+#include "bgworkers/consensus/postgres/postgres_config.h"
+#include "cluster/identity/identity.h"
+#include "cluster/policy/parameter_policy.h"
+
+namespace pgquorum::consensus {
+namespace {
+
+// To print this parameter, PostgreSQL checks all values and loads the libraries. It also locks the
+// data directory, so it gets a stand-in with the few files that it reads.
+constexpr char kScript[] = R"(
+d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && mkdir "$d/global" && cp PG_VERSION "$d" &&
+  cp global/pg_control "$d/global" || exit 99
+[ ! -e postgresql.auto.conf ] || cp postgresql.auto.conf "$d" || exit 99
+"$1" -D "$d" -c data_directory="$d" -c config_file="$2" -c lc_messages=C -C shared_memory_size)";
+constexpr int kRefused = 1;
+
+bool CanMap(std::size_t bytes, int flags) {
+  void* memory =
+      mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | flags, -1, 0);
+  return memory != MAP_FAILED && munmap(memory, bytes) == 0;
+}
+
+// Only the growth is tried, because the present memory is free again at the restart.
+std::string MemoryProblem(long wanted_mb) {
+  constexpr int kBytesPerMbShift = 20;
+  const long more_mb =
+      wanted_mb - std::strtol(SettingInForce("shared_memory_size").c_str(), nullptr, 10);
+  const std::size_t more = static_cast<std::size_t>(more_mb) << kBytesPerMbShift;
+  return more_mb <= 0 || CanMap(more, 0) || CanMap(more, MAP_HUGETLB)
+             ? ""
+             : "the machine cannot give " + std::to_string(wanted_mb) + " MB of shared memory";
+}
+
+std::string Judge(const ChildResult& result) {
+  if (result.ok()) {
+    return MemoryProblem(std::strtol(result.output.c_str(), nullptr, 10));
+  }
+  // The control file may have been copied in the middle of a write.
+  const bool refused =
+      result.exit_code == kRefused && result.errors.find("control file") == std::string::npos;
+  return refused ? ErrorReason(result.errors) : "";
+}
+
+}  // namespace
+
+void StartCheck::Follow(const ConfigFiles& files) {
+  std::string lines = files.error;
+  for (const auto& [name, line] : files.lines) {
+    lines += line.file == identity::kNodeConfigFile ? "" : name + "=" + line.value + "\n";
+  }
+  if (lines != checked_) {
+    ChildCommand command = ChildCommand::Shell(kScript, {my_exec_path, ConfigFileName});
+    command.output = ChildCommand::Output::kSeparate;
+    command.timeout = std::chrono::seconds(5);
+    problem_.clear();
+    checked_ = process_.Start(std::move(command)).ok() ? lines : "";
+  }
+  if (const std::optional<ChildResult> result = process_.Poll()) {
+    const std::string why = Judge(*result);
+    problem_ = why.empty() ? "" : parameters::kCannotStart + why;
+  }
+}
+
+void StartCheck::Forget() {
+  process_.Kill();
+  checked_.clear();
+  problem_.clear();
+}
+
+}  // namespace pgquorum::consensus
