@@ -1,6 +1,7 @@
 // The commands for the cluster's settings.
 #include "base/storage/files.h"
 #include "cli/common/nodes.h"
+#include "cli/common/rows_json.h"
 #include "cli/grammar/verb.h"
 
 namespace pgquorum::cli {
@@ -21,6 +22,29 @@ FROM (SELECT string_agg(quote_ident(part), '.') FROM unnest(string_to_array(lowe
 constexpr char kNodeSetting[] = R"(
 SELECT FROM system.settings WHERE (name || aliases) && ARRAY[lower($1), 'pgquorum.' || lower($1)]
 HAVING bool_and(scope <> 'cluster'))";
+
+constexpr char kValuesInForce[] = R"(
+SELECT node_id, setting, unit, pending_restart, problem FROM system.cluster_parameters
+WHERE name = lower($1) ORDER BY 1)";
+
+// pgquorum's settings on this node, and the parameters that are set for the cluster or wait for a
+// restart on each. Another parameter is shown if it is named in full.
+constexpr char kShownSettings[] = R"(
+WITH own AS (SELECT *, NULL::text AS node_id, NULL::text AS problem FROM system.settings),
+parameters AS (
+  SELECT p.name, p.setting, p.unit, CASE WHEN cluster_value IS NULL THEN 'node' ELSE 'cluster' END,
+         CASE WHEN cluster_value IS NOT NULL AND problem IS NULL THEN 'cluster' ELSE 'configuration file' END,
+         p.pending_restart, s.boot_val, NULL, '{}'::text[], s.short_desc, node_id, problem
+  FROM system.cluster_parameters p LEFT JOIN pg_catalog.pg_settings s ON lower(s.name) = p.name
+  WHERE (cluster_value IS NOT NULL OR p.pending_restart OR p.name = lower($1))
+    AND p.name NOT IN (SELECT name FROM own))
+SELECT * FROM (
+  SELECT * FROM own UNION ALL SELECT * FROM parameters UNION ALL
+  SELECT name, setting, unit, 'node', source, pending_restart, boot_val, NULL, '{}', short_desc,
+         current_setting('node_id', true), NULL
+  FROM pg_catalog.pg_settings WHERE lower(name) = lower($1) AND source NOT IN ('client', 'session')
+    AND lower(name) NOT IN (SELECT name FROM own UNION ALL SELECT name FROM parameters)) shown
+WHERE strpos(lower(name), lower($1)) > 0 ORDER BY name, node_id)";
 
 // Each yields statements, in an order in which they can be run.
 constexpr const char* kSavedParts[] = {
@@ -43,6 +67,38 @@ constexpr const char* kSavedParts[] = {
                      name, condition, notify, severity, pending_for, resolve_after, message,
                      ', repeat_interval => ' || quote_literal(to_jsonb(r) ->> 'repeat_interval'))
        FROM system.alert_rules r ORDER BY name)"};
+
+// What came of a parameter that was changed for the cluster. The value stays stored in any case.
+Result<Output> ReportEffect(const std::string& name, const std::string& done, const Rows& nodes) {
+  std::vector<std::string> problems;
+  bool pending = false;
+  std::size_t answered = 0;
+  for (std::size_t i = 0; i < nodes.values.size(); ++i) {
+    answered += nodes.Text(i, "pending_restart").empty() ? 0 : 1;
+    if (const std::string problem = nodes.Text(i, "problem"); !problem.empty()) {
+      problems.push_back(nodes.Text(i, "node_id") + ": " + problem);
+    } else {
+      pending = pending || nodes.Text(i, "pending_restart") == "t";
+    }
+  }
+  if (answered > 0 && problems.size() == answered) {
+    return WrongState(name + " is stored for the cluster, but takes effect on no node")
+        .WithDetail(OneLine(JoinWords(problems, "; ")) + ".")
+        .WithHint(
+            "Remove a node's own value with ALTER SYSTEM RESET and a reload there, or take "
+            "this one back with: pgquorum config reset " +
+            name);
+  }
+  for (const std::string& problem : problems) {
+    Warn(name + " is not in force on " + OneLine(problem));
+  }
+  if (pending) {
+    Say("It takes effect with: pgquorum cluster restart --pending");
+  }
+  Output output = Message(done, {{"dry_run", false}, {"nodes", ToJson(nodes)}});
+  output.text += nodes.values.empty() ? "" : FormatRows(nodes);
+  return output;
+}
 
 Result<Output> ChangeSetting(const Arguments& arguments) {
   const std::string& name = arguments["name"].text;
@@ -69,7 +125,9 @@ Result<Output> ChangeSetting(const Arguments& arguments) {
     Warn("this role may not reload the server's configuration");
   }
   const char* where = everywhere ? " for the cluster" : local.ok() ? " on this node only" : "";
-  return Message(name + (reset ? " is reset" : " is set") + where, {{"dry_run", false}});
+  const std::string done = name + (reset ? " is reset" : " is set") + where;
+  const Result<Rows> nodes = everywhere ? connection.value().Query(kValuesInForce, {name}) : Rows();
+  return ReportEffect(name, done, nodes.ok() ? nodes.value() : Rows());
 }
 
 Result<Output> SaveConfiguration(const Arguments& arguments) {
@@ -134,9 +192,8 @@ std::vector<Verb> ConfigVerbs() {
 
   return {
       ShowingSettings(ViewVerb(
-          "config show", "Show the settings, their sources and pending restarts",
-          "SELECT * FROM system.settings WHERE strpos(lower(name), lower($1)) > 0 ORDER BY name",
-          {"name", "setting", "unit", "scope", "source", "pending_restart"},
+          "config show", "Show the settings, their sources and pending restarts", kShownSettings,
+          {"name", "setting", "unit", "scope", "source", "pending_restart", "node_id", "problem"},
           {TextParameter("text", "Only names that contain it")})),
       ActionVerb("config set", "Change a setting of pgquorum or a parameter of PostgreSQL",
                  {setting, TextParameter("value", "Its new value").Required(), DryRunParameter()},

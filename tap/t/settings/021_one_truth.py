@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """The configuration files say what is in force, and the commands that change them say what came of it."""
+import json
+
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.by_hand import ByHand
 from pgquorum_tap.cluster import pgquorum
@@ -75,4 +77,21 @@ def a_rolling_restart_knows_that_the_nodes_can_start(test):
     assert cluster.value("SHOW shared_buffers", node="node3") == "24MB"
 
 
-main(a_template_replaces_the_configuration, an_edit_takes_effect_or_is_named, a_rolling_restart_knows_that_the_nodes_can_start)
+def config_set_says_where_the_value_is_in_force(test):
+    cluster = three_nodes(test)
+    data = ("--data", cluster.nodes["node1"].data)
+    assert [row["setting"] for row in json.loads(pgquorum("config", "show", "work_mem", "--json", *data).stdout)] == ["4096"]
+    cluster.sql("ALTER SYSTEM SET work_mem = '8MB'", node="node2")
+    done = pgquorum("config", "set", "work_mem", "64MB", *data)
+    assert "not in force on node2: overridden by postgresql.auto.conf" in done.stderr and done.stdout.count("65536") == 2, done
+    shown = json.loads(pgquorum("config", "show", "work_mem", "--json", *data).stdout)
+    assert [(row["node_id"], row["setting"]) for row in shown] == [("node1", "65536"), ("node2", "8192"), ("node3", "65536")]
+    for node in ("node1", "node3"):
+        cluster.sql("ALTER SYSTEM SET work_mem = '8MB'", node=node)
+    for name, value in (("work_mem", "32MB"), ("shared_buffers", "4096GB")):
+        failed = pgquorum("config", "set", name, value, *data, check=False)
+        assert failed.returncode == 1 and "takes effect on no node" in failed.stderr, failed
+
+
+main(a_template_replaces_the_configuration, an_edit_takes_effect_or_is_named, a_rolling_restart_knows_that_the_nodes_can_start,
+     config_set_says_where_the_value_is_in_force)
