@@ -134,7 +134,8 @@ std::vector<Verb> ClusterVerbs() {
            TimeoutParameter("Seconds to wait for each node").Default("120"), DryRunParameter()},
           RollingRestartVerb),
       ActionVerb("cluster drain",
-                 "Move the primary role away and set the priority to 0; clients stay connected",
+                 "Move the primary role away and set the priority to 0; unlike with node drain, "
+                 "clients stay",
                  {NodeParameter(), TimeoutParameter().Default("60"),
                   FlagParameter("--end", "Set the priority to 100 instead"), DryRunParameter()},
                  LowerPriority)};

@@ -138,6 +138,24 @@ void WarnOfIsolation(const fs::path& data) {
   }
 }
 
+// Such a server starts, for the administrator who repairs it.
+void WarnIfClosed(const Node& node, const std::string& state_setting) {
+  const fs::path& data = node.directory.data;
+  const Result<ControlData> control = ReadControlData(node.installation, data);
+  if (!control.ok()) {
+    return;
+  }
+  const boot::Membership membership =
+      boot::FindMembership(data, state_setting.empty() ? "" : Absolute(state_setting).string(),
+                           control.value().system_identifier);
+  const std::optional<std::string> why = membership.kind == boot::Membership::Kind::kMember
+                                             ? boot::WhyShutOut(membership.marker.state_directory)
+                                             : std::nullopt;
+  if (why || membership.kind == boot::Membership::Kind::kClosed) {
+    Warn("the node is closed, and serves no clients: " + why.value_or(membership.reason));
+  }
+}
+
 Command PgCtl(const Node& node, const std::string& verb, int timeout_s) {
   Command command;
   command.argv = {node.installation.Program("pg_ctl"), verb, "-D",
@@ -190,6 +208,7 @@ Status NodeStart(const StartOptions& options) {
     std::ranges::for_each(lines.value().ignored, Warn);
     std::ranges::for_each(lines.value().overridden, Warn);
   }
+  WarnIfClosed(node.value(), options.state_directory);
   const auto running = FindRunningServer(node.value().directory.data);
   Say("server started" + (running ? ", process " + std::to_string(running->pid) : "") +
       ", log in " + log.string());

@@ -105,7 +105,38 @@ Result<Output> EndDrain(const Arguments& arguments, const std::string& name) {
   return Message(name + " is in service" + (undrained ? "; its drain has ended" : ""));
 }
 
-Result<Output> StartNode(const Arguments& arguments) {
+// PGDATA finds the server to start, but the login that PGUSER names may work only at PGHOST.
+Status AwaitLeader(Arguments& arguments) {
+  Arguments by_host = arguments;
+  by_host.target.data.clear();
+  Status login;
+  const bool known = AwaitUntil(After(kLeaderWait), kAskAgainAfter, [&] {
+    Result<Connection> connection = arguments.Connect();
+    if (!connection.ok() && std::getenv("PGHOST") != nullptr && by_host.Connect().ok()) {
+      arguments = by_host;
+      connection = arguments.Connect();
+    }
+    const Result<bool> leader =
+        connection.ok() ? KnowsLeader(connection.value()) : connection.status();
+    login = leader.status();
+    return leader.ok() && leader.value();
+  });
+  const std::string& name = arguments["node"].text;
+  if (!known && !login.ok()) {
+    return Status::Error(login.sqlstate(),
+                         name + " runs, but this command could not log in and ask it")
+        .WithDetail(login.detail().empty() ? login.message() : login.detail())
+        .WithHint(
+            "If it is drained, it stays so. Repeat the command with a login of pgquorum_operator.");
+  }
+  return known ? Status::Ok()
+               : WrongState(name + " runs, but reaches no majority yet")
+                     .WithHint(
+                         "If it is drained, it stays so. Start the other nodes, and repeat the "
+                         "command.");
+}
+
+Result<Output> StartNode(Arguments arguments) {
   const Result<bool> local = MeansLocalServer(arguments);
   Status status = local.ok() && !local.value() ? RefuseLocalOptions(arguments) : local.status();
   const bool named = arguments["node"].given;
@@ -116,22 +147,17 @@ Result<Output> StartNode(const Arguments& arguments) {
   if (!status.ok() || !named) {
     return status.ok() ? Result<Output>(Output("", {{"started", true}})) : status;
   }
-  const std::string& name = arguments["node"].text;
-  const auto leader_known = [&arguments] {
-    Result<Connection> connection = arguments.Connect();
-    const Result<bool> known = connection.ok() ? KnowsLeader(connection.value()) : false;
-    return known.ok() && known.value();
-  };
-  if (local.value() && !AwaitUntil(After(kLeaderWait), kAskAgainAfter, leader_known)) {
-    return Message(name + " runs, but reaches no majority yet; if it is drained, it stays so");
+  if (Status led = local.value() ? AwaitLeader(arguments) : Status::Ok(); !led.ok()) {
+    return led;
   }
+  const std::string& name = arguments["node"].text;
   Result<Connection> connection = arguments.Connect();
   const Result<NodeInfo> node =
       connection.ok() ? FindNode(connection.value(), name) : connection.status();
   if (!node.ok()) {
     return node.status();
   }
-  if (!node.value().connected) {
+  if (!node.value().connected && !local.value()) {
     return WrongState(name + " is down, and only its own machine can start it")
         .WithHint("Run on " + node.value().host + ": pgquorum node start " + name + " --data DIR");
   }
@@ -428,10 +454,11 @@ std::vector<Verb> NodeVerbs() {
       CallVerb("node role", "Make a voter an observer, or an observer a voter", "set_node_role",
                {NodeParameter(), TextParameter("role", "follower or observer").Required(),
                 TimeoutParameter(), DryRunParameter()}),
-      CallVerb(
-          "node priority", "Set how much a node is preferred as the primary", "set_priority",
-          {NodeParameter(), NumberParameter("priority", "0 is never chosen", 0, 100).Required()},
-          "the priority of {} is set"),
+      CallVerb("node priority", "Set how much a node is preferred as the primary", "set_priority",
+               {NodeParameter(),
+                NumberParameter("priority", "0 is chosen only if no other node can be", 0, 100)
+                    .Required()},
+               "the priority of {} is set"),
       CallVerb("node tag", "Set a tag of a node, such as nofailover or zone", "set_node_tag",
                {NodeParameter(), tag, TextParameter("value", "Its value").Default("true")},
                "the tag of {} is set"),

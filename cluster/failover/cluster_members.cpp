@@ -92,7 +92,8 @@ Status ClusterState::CheckInfo(const MemberInfo& info, NodeId self) const {
       continue;
     }
     if (other.info.name == info.name) {
-      return Duplicate("node name \"" + info.name + "\"");
+      return Duplicate("node name \"" + info.name + "\"")
+          .WithHint("If that member is lost, first run: pgquorum cluster remove " + info.name);
     }
     if (NormalizedName(other.info.name) == NormalizedName(info.name)) {
       return Status::Error("42710", "node name \"" + info.name + "\" is too similar to \"" +

@@ -174,6 +174,18 @@ void RefuseDrop(const DropdbStmt& statement) {
   }
 }
 
+// Failover needs none of the extension's objects, so the statement may succeed.
+void WarnOfDroppedExtension(const DropStmt& statement) {
+  const bool here = MyDatabaseId == get_database_oid(kMemberDatabase, true);
+  if (here && list_member(statement.objects, makeString(pstrdup("pgquorum")))) {
+    ereport(WARNING,
+            (errmsg("this server stays a member of its cluster"),
+             errdetail("Without the extension in this database, pgquorum cluster status and the "
+                       "other commands do not work."),
+             errhint("CREATE EXTENSION pgquorum brings them back.")));
+  }
+}
+
 }  // namespace
 
 void Run(hooks::RunUtility next, pg::UtilityCall call) {
@@ -183,6 +195,9 @@ void Run(hooks::RunUtility next, pg::UtilityCall call) {
   }
   if (!CanChangeAccess(statement)) {
     next(call);
+    if (IsA(statement, DropStmt) && castNode(DropStmt, statement)->removeType == OBJECT_EXTENSION) {
+      WarnOfDroppedExtension(*castNode(DropStmt, statement));
+    }
     return;
   }
   const Access before = ReadAccess();
