@@ -167,8 +167,57 @@ Repair RunRewind(const RepairPaths& paths, Intent intent, void (*log)(const char
   return failed;
 }
 
+constexpr char kNoSpace[] = "No space left on device";
+
 bool NoRoom(const Intent& intent) {
-  return intent.last_error.find("No space left on device") != std::string::npos;
+  return intent.last_error.find(kNoSpace) != std::string::npos;
+}
+
+uintmax_t BytesBelow(const fs::path& directory) {
+  uintmax_t bytes = 0;
+  std::error_code error;
+  for (fs::recursive_directory_iterator entry(directory, error), end; !error && entry != end;
+       entry.increment(error)) {
+    std::error_code not_a_file;
+    const uintmax_t size = entry->file_size(not_a_file);
+    bytes += not_a_file ? 0 : size;
+  }
+  return bytes;
+}
+
+// The old databases stand for the size of the new ones. A copy that fills the disk would fail only
+// after hours, and take the room of whatever else is there.
+Status CheckRoom(const RepairPaths& paths, const Intent& intent, void (*log)(const char*)) {
+  constexpr int kBytesPerMbShift = 20;
+  std::error_code error;
+  const uintmax_t free = fs::space(paths.data_directory, error).available;
+  const uintmax_t needed = BytesBelow(fs::path(paths.data_directory) / "base");
+  if (error || free >= needed) {
+    return Status::Ok();
+  }
+  // This verdict lets the next attempt delete the old data, which takes a source that answers.
+  const ProgramResult login = RunProgram(
+      {paths.bin_directory + "/psql", "--no-psqlrc", "--no-password", "--output=/dev/null",
+       "--dbname=" + SourceOf(intent) + " replication=true", "--command=IDENTIFY_SYSTEM"},
+      log);
+  if (!login.success) {
+    return Status::Error("08006",
+                         "the source of the new copy does not answer: " + Complaint(login));
+  }
+  return Status::Error("53100", std::string(kNoSpace) + ": a new copy needs about " +
+                                    std::to_string(needed >> kBytesPerMbShift) + " MB, and " +
+                                    std::to_string(free >> kBytesPerMbShift) + " MB are free");
+}
+
+// What the administrator can do about a full disk.
+std::string WithRemedy(const std::string& error, bool old_content_is_gone) {
+  if (error.find(kNoSpace) == std::string::npos) {
+    return error;
+  }
+  return error + (old_content_is_gone
+                      ? "; the old data is gone already, so enlarge the volume"
+                      : "; the next attempt deletes the old data first, so repeat pgquorum node "
+                        "reinit if you have run it");
 }
 
 // The copy is made beside the old content. When the disk cannot hold both, the next attempt gives
@@ -236,16 +285,21 @@ Repair RunReclone(const RepairPaths& paths, Intent intent, void (*log)(const cha
   }
   RepairResult failure = intent.touched ? RepairResult::kUnfinished : RepairResult::kUntouched;
   if (status.ok()) {
+    status = CheckRoom(paths, intent, log);
+  }
+  if (status.ok()) {
     status = MarkSpaces(spaces, mark);
   }
   if (!status.ok()) {
-    return Failed(paths, intent, failure, status.message());
+    return Failed(paths, intent, failure, WithRemedy(status.message(), NoRoom(intent)));
   }
   ProgramResult run = CopySource(paths, intent, spaces, log);
   status = CheckMarks(spaces, mark);
   if (!run.success || !status.ok()) {
-    Repair failed = Failed(paths, intent, failure,
-                           run.success ? status.message() : "pg_basebackup: " + Complaint(run));
+    Repair failed =
+        Failed(paths, intent, failure,
+               run.success ? status.message()
+                           : WithRemedy("pg_basebackup: " + Complaint(run), NoRoom(intent)));
     if (run.stopped) {
       failed.result = RepairResult::kStopped;
     }

@@ -11,7 +11,7 @@ import psycopg2
 
 from pgquorum_tap import main, wait_for
 from pgquorum_tap.by_hand import ByHand
-from pgquorum_tap.cluster import run
+from pgquorum_tap.cluster import pgquorum, run
 from pgquorum_tap.disks import Disk
 from pgquorum_tap.scenarios import write_through
 from pgquorum_tap.operating import await_promotable
@@ -108,7 +108,8 @@ def temporary_files_cause_no_failover(test, _):
     rows = (shutil.disk_usage(disk).free - 20_000_000) // 100_020
     with contextlib.closing(cluster.admin(node)) as session:
         cursor = session.cursor()
-        cursor.execute("DECLARE report CURSOR WITH HOLD FOR SELECT repeat('x', 100000) || g FROM generate_series(1, %s) g", (rows,))
+        cursor.execute("DECLARE report CURSOR WITH HOLD FOR SELECT repeat('x', 100000) || g FROM generate_series(1, %s) g",
+                       (rows,))
         assert shutil.disk_usage(disk).free < 32 << 20
         uptime = "SELECT extract(epoch FROM uptime) FROM system.cluster_health WHERE is_self"
         since = cluster.value(uptime, node=node)
@@ -191,5 +192,18 @@ def a_new_copy_takes_the_room_of_the_old_content(test, cluster):
     assert "No space left on device" in cluster.log_since(node, since), "there was room for both"
 
 
+def a_reinitialization_without_room_says_what_to_do(test, _):
+    cluster = three_nodes(test)
+    cluster.stop("node2")
+    onto_a_small_disk(test, cluster, "node2", spare_mb=100)
+    cluster.start("node2")
+    await_promotable(cluster)
+    fill(cluster.nodes["node2"].data, leave_kb=15 << 10)
+    refused = pgquorum("node", "reinit", "node2", "--data", cluster.nodes["node1"].data, check=False)
+    assert refused.returncode == 1 and "a new copy needs about" in refused.stderr and "repeat" in refused.stderr, refused
+    assert "pg_basebackup" not in cluster.log_since("node2")
+
+
 main(the_primarys_wal_disk_is_full, a_standbys_state_directory_is_full, the_primarys_disk_is_lost,
-     a_new_copy_takes_the_room_of_the_old_content, temporary_files_cause_no_failover, shared=three_nodes)
+     a_new_copy_takes_the_room_of_the_old_content, a_reinitialization_without_room_says_what_to_do,
+     temporary_files_cause_no_failover, shared=three_nodes)
