@@ -62,6 +62,7 @@ void AddNodeVerbs(CLI::App& app, Action& action) {
   AddInitVerb(node, action);
   AddMoveStateVerb(node, action);
   AddSetAddressVerb(node, action);
+  AddRelocateVerb(node, action);
   AddDetachVerb(node, action);
 }
 

@@ -1,12 +1,8 @@
 // pgquorum cluster force-quorum: writes the order to go on without most of the voters. The server
 // is stopped; its next start carries the order out (bgworkers/consensus/node_force.cpp).
-#include <netdb.h>
-#include <poll.h>
 #include <pwd.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
@@ -32,7 +28,6 @@
 namespace pgquorum::cli {
 namespace {
 
-constexpr int kConnectMs = 2000;
 // As the worker opens it (bgworkers/consensus/node.cpp).
 constexpr uint64_t kSegmentBytes = uint64_t{1} << 20;
 
@@ -78,16 +73,20 @@ Status RefuseMarks(const fs::path& data, const fs::path& state) {
   return Status::Ok();
 }
 
-// Holds the log's lock only while it reads.
-Status ReadLog(StoppedNode& node) {
+// Holds the log's lock only while it reads. A copy of the directory is taken for the node's own if
+// it is all that is left: the administrator has confirmed the loss, and no other member answers.
+Status ReadLog(StoppedNode& node, bool loss_confirmed) {
   const fs::path directory = node.state / identity::kRaftDirectory;
   if (!Exists(directory)) {
     return WrongState("this node has no Raft log: it was never started");
   }
   FileSystem& files = PosixFileSystem();
   const uint64_t cluster = node.identity.cluster_id;
-  auto opened = raft::StateDirectory::Open(
-      files, directory.string(), {cluster, raft::NodeId(node.identity.raft_node_id)}, false);
+  const raft::DirectoryIdentity own{cluster, raft::NodeId(node.identity.raft_node_id)};
+  auto opened = raft::StateDirectory::Open(files, directory.string(), own, false);
+  if (!opened.ok() && loss_confirmed && WhoAnswers(0, node.members.members).empty()) {
+    opened = raft::StateDirectory::Open(files, directory.string(), own, /*adopt_moved=*/true);
+  }
   if (!opened.ok()) {
     return opened.status();
   }
@@ -145,73 +144,10 @@ Result<StoppedNode> OpenStopped(const ForceQuorumOptions& options) {
   }
   node.identity = std::move(identity).value();
   node.members = std::move(members).value();
-  if (Status s = ReadLog(node); !s.ok()) {
+  if (Status s = ReadLog(node, !options.dry_run); !s.ok()) {
     return s;
   }
   return node;
-}
-
-// A connection that is being made, or -1 when it cannot be.
-int BeginConnect(const identity::Endpoint& to) {
-  addrinfo hints = {};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (getaddrinfo(to.host.c_str(), std::to_string(to.port).c_str(), &hints, &found) != 0) {
-    return -1;
-  }
-  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owned(found, &freeaddrinfo);
-  const int fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) != 0 && errno != EINPROGRESS) {
-    close(fd);
-    return -1;
-  }
-  return fd;
-}
-
-// Members other than `self` whose transport accepts a connection: all are tried at once.
-std::set<uint64_t> WhoAnswers(uint64_t self, const std::vector<identity::Peer>& members) {
-  std::vector<pollfd> waiting;
-  std::vector<uint64_t> ids;
-  for (const identity::Peer& member : members) {
-    const int fd = member.raft_node_id == self ? -1 : BeginConnect(member.raft);
-    if (fd >= 0) {
-      waiting.push_back({fd, POLLOUT, 0});
-      ids.push_back(member.raft_node_id);
-    }
-  }
-  std::set<uint64_t> answer;
-  timespec begun = {};
-  clock_gettime(CLOCK_MONOTONIC, &begun);
-  for (int left = kConnectMs; left > 0;) {
-    if (poll(waiting.data(), waiting.size(), left) <= 0 && errno != EINTR) {
-      break;
-    }
-    bool pending = false;
-    for (std::size_t i = 0; i < waiting.size(); ++i) {
-      if (waiting[i].fd >= 0 && waiting[i].revents != 0) {
-        int error = 0;
-        socklen_t size = sizeof error;
-        getsockopt(waiting[i].fd, SOL_SOCKET, SO_ERROR, &error, &size);
-        if (error == 0 && (waiting[i].revents & POLLOUT) != 0) {
-          answer.insert(ids[i]);
-        }
-        close(waiting[i].fd);
-        waiting[i].fd = -1;
-      }
-      pending = pending || waiting[i].fd >= 0;
-    }
-    timespec now = {};
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    left = pending ? kConnectMs - static_cast<int>((now.tv_sec - begun.tv_sec) * 1000 +
-                                                   (now.tv_nsec - begun.tv_nsec) / 1'000'000)
-                   : 0;
-  }
-  for (const pollfd& each : waiting) {
-    if (each.fd >= 0) {
-      close(each.fd);
-    }
-  }
-  return answer;
 }
 
 // Where the logs of the other survivors end; who does not answer is not asked again.

@@ -8,6 +8,7 @@
 
 #include "cli/config/config_text.h"
 #include "cli/config/configuration.h"
+#include "cli/common/member_status.h"
 #include "cli/common/server.h"
 #include "cli/node/state_lock.h"
 #include "cli/setup/address_checks.h"
@@ -30,19 +31,6 @@ struct AddressOptions {
 
 bool IsWildcardHost(const std::string& host) {
   return host == "*" || host == "0.0.0.0" || host == "::";
-}
-
-Status ReadAddress(const std::string& text, const char* option, Endpoint& address) {
-  if (text.empty()) {
-    return Status::Ok();
-  }
-  const Result<Endpoint> parsed = Endpoint::Parse(text);
-  if (!parsed.ok() || IsWildcardHost(parsed.value().host)) {
-    return InvalidArgument(std::string(option) + " \"" + OneLine(text) +
-                           "\" is not a HOST:PORT that other nodes can reach");
-  }
-  address = parsed.value();
-  return Status::Ok();
 }
 
 Status CheckUnused(const NodeIdentity& node, const fs::path& state) {
@@ -120,12 +108,62 @@ void CertifyHost(const fs::path& state, const NodeIdentity& node) {
   }
 }
 
-// The identity is written last, so that an interrupted call can be repeated.
+// At another machine, the directories may be a clone of a node that still runs.
+Status RefuseRunningOriginal(const StoppedMember& member) {
+  constexpr int kAnswerTimeoutMs = 500;
+  const Result<identity::TextRecord> status =
+      AskMemberStatus(member.state, member.node.raft, kAnswerTimeoutMs);
+  const Result<uint64_t> id =
+      status.ok() ? status.value().GetNumber("raft_node_id") : status.status();
+  if (!id.ok() || id.value() != member.node.raft_node_id) {
+    return Status::Ok();
+  }
+  return WrongState("node \"" + member.node.node_name + "\" still answers at " +
+                    member.node.raft.Format())
+      .WithDetail("These directories are a copy of it.")
+      .WithHint(
+          "Stop the original for good, or make the copy an ordinary server with pgquorum node "
+          "detach.");
+}
+
 Status SetAddress(const AddressOptions& options) {
   if (options.listen.empty() && options.raft.empty()) {
     return InvalidArgument("give --listen, --raft or both");
   }
-  const fs::path data = Absolute(options.data);
+  const Result<StoppedMember> member = OpenStoppedMember(options.data);
+  if (!member.ok()) {
+    return member.status();
+  }
+  NodeIdentity node = member.value().node;
+  Status status = ReadAddress(options.listen, "--listen", node.listen);
+  status = status.ok() ? ReadAddress(options.raft, "--raft", node.raft) : status;
+  status = status.ok() ? CheckUnused(node, member.value().state) : status;
+  status = status.ok() ? RefuseRunningOriginal(member.value()) : status;
+  status = status.ok() ? StoreAddresses(member.value(), node, !options.listen.empty()) : status;
+  if (status.ok()) {
+    Conclude(node.node_name + " listens on " + node.listen.Format() + ", Raft on " +
+             node.raft.Format() + "; the cluster learns it at the next start");
+  }
+  return status;
+}
+
+}  // namespace
+
+Status ReadAddress(const std::string& text, const char* option, Endpoint& address) {
+  if (text.empty()) {
+    return Status::Ok();
+  }
+  const Result<Endpoint> parsed = Endpoint::Parse(text);
+  if (!parsed.ok() || IsWildcardHost(parsed.value().host)) {
+    return InvalidArgument(std::string(option) + " \"" + OneLine(text) +
+                           "\" is not a HOST:PORT that other nodes can reach");
+  }
+  address = parsed.value();
+  return Status::Ok();
+}
+
+Result<StoppedMember> OpenStoppedMember(const std::string& data_directory) {
+  const fs::path data = Absolute(data_directory);
   const Result<ServerDirectory> directory = OpenAsOwner(data);
   if (!directory.ok()) {
     return directory.status();
@@ -141,34 +179,30 @@ Status SetAddress(const AddressOptions& options) {
         .WithDetail(marker.status().message());
   }
   const fs::path state = marker.value().state_directory;
-  const Result<NodeIdentity> before = identity::Load<NodeIdentity>(state / identity::kIdentityFile);
-  if (!before.ok()) {
-    return before.status();
+  const Result<NodeIdentity> node = identity::Load<NodeIdentity>(state / identity::kIdentityFile);
+  if (!node.ok()) {
+    return node.status();
   }
-  const auto lock = LockStateDirectory(state);
+  auto lock = LockStateDirectory(state);
   if (!lock.ok()) {
     return lock.status();
   }
-  NodeIdentity node = before.value();
-  Status status = ReadAddress(options.listen, "--listen", node.listen);
-  status = status.ok() ? ReadAddress(options.raft, "--raft", node.raft) : status;
-  status = status.ok() ? CheckUnused(node, state) : status;
-  if (status.ok() && !options.listen.empty()) {
-    status = ConfigureListener(directory.value(), before.value().listen, node.listen);
+  return StoppedMember{directory.value(), state, node.value(), std::move(lock).value()};
+}
+
+// The identity is written last, so that an interrupted call can be repeated.
+Status StoreAddresses(const StoppedMember& member, const NodeIdentity& node, bool configure) {
+  Status status = configure ? ConfigureListener(member.directory, member.node.listen, node.listen)
+                            : Status::Ok();
+  if (status.ok() && node.listen.host != member.node.listen.host) {
+    CertifyHost(member.state, node);
   }
-  if (status.ok() && node.listen.host != before.value().listen.host) {
-    CertifyHost(state, node);
-  }
-  status = status.ok() ? identity::Save(state / identity::kIdentityFile, node) : status;
+  status = status.ok() ? identity::Save(member.state / identity::kIdentityFile, node) : status;
   if (status.ok()) {
     WarnOfLoopback(node);
-    Conclude(node.node_name + " listens on " + node.listen.Format() + ", Raft on " +
-             node.raft.Format() + "; the cluster learns it at the next start");
   }
   return status;
 }
-
-}  // namespace
 
 void AddSetAddressVerb(CLI::App* node, Action& action) {
   auto* options = Make<AddressOptions>();

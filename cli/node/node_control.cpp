@@ -134,7 +134,9 @@ void WarnOfIsolation(const fs::path& data) {
                                  {node.cluster_id, raft::NodeId(node.raft_node_id)}, false)
           .status();
   if (!opened.ok()) {
-    Warn(opened.message() + ", so the node cannot take part in the cluster. " + opened.hint());
+    const bool copy = opened.message().find("is a copy") != std::string::npos;
+    Warn(opened.message() + ", so the node cannot take part in the cluster. " + opened.hint() +
+         (copy ? " If the whole cluster has moved, use pgquorum node relocate." : ""));
   }
 }
 

@@ -210,6 +210,24 @@ void PeerLinks::AddShutOut(std::vector<transport::Peer>& peers) const {
   }
 }
 
+// The file may be newer than the applied state, as after the move of a whole cluster. So it holds
+// until the member reports, unless the state is current and the file's address leads nowhere.
+identity::Peer PeerLinks::AddressesOf(const failover::Member& member) const {
+  const auto view = node_.peers().find(member.id);
+  const bool known = view != node_.peers().end();
+  const auto stored =
+      std::ranges::find(peers_file_.members, member.id.value(), &identity::Peer::raft_node_id);
+  if (stored != peers_file_.members.end() && !(known && view->second.report) &&
+      (!node_.current() || (known && view->second.connected))) {
+    return *stored;
+  }
+  const failover::MemberInfo info = ReportedInfo(node_.State(), member);
+  return {member.id.value(),
+          info.name,
+          {info.listen_host, info.listen_port},
+          {info.raft_host, info.raft_port}};
+}
+
 // The transport talks to whom the applied state names; before there is one, to whom the file names.
 void PeerLinks::UpdatePeers() {
   if (!node_.cluster().created() || peers_index_ == node_.cluster().applied_index()) {
@@ -219,11 +237,7 @@ void PeerLinks::UpdatePeers() {
   identity::Peers file;
   file.cluster_id = node_.cluster().cluster_id();
   for (const auto& [id, member] : node_.cluster().members()) {
-    const failover::MemberInfo info = ReportedInfo(node_.State(), member);
-    file.members.push_back({id.value(),
-                            info.name,
-                            {info.listen_host, info.listen_port},
-                            {info.raft_host, info.raft_port}});
+    file.members.push_back(AddressesOf(member));
   }
   failover::PeerViews& views = node_.mutable_peers();
   for (auto peer = views.begin(); peer != views.end();) {

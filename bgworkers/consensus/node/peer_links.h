@@ -47,6 +47,7 @@ class PeerLinks {
   std::string NameOfPeer(uint64_t id) const;
   void ProbePeer(failover::NodeId node);
   std::vector<transport::Peer> PeersToDial(const identity::Peers& file) const;
+  identity::Peer AddressesOf(const failover::Member& member) const;
   void AddShutOut(std::vector<transport::Peer>& peers) const;
 
   NodeRuntime& node_;
