@@ -262,6 +262,7 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   if (in_force) {
     facts_.upstream = wanted_upstream_;
     facts_.upstream_timeline = wanted_upstream_timeline_;
+    facts_.replays_archive = !settings_.restore_command.empty();
   }
   facts_.receiver_running = pg.receiver.running;
   facts_.receiver_streaming = pg.receiver.streaming && pg.receiver.connected;
@@ -281,7 +282,8 @@ void LocalServer::RefreshReplay(const PostgresFacts& pg) {
   facts_.replay_lag_ms = static_cast<uint32_t>(std::min<int64_t>(pg.replay.lag_ms, UINT32_MAX));
   backlog_.ReportReceiver(pg, gatherer_.startup_pid(), facts_);
   facts_.replay_settled = false;
-  const bool detached = pg.in_recovery && in_force && !facts_.upstream && !backlog_.receiving();
+  const bool detached = pg.in_recovery && in_force && !facts_.upstream && !facts_.replays_archive &&
+                        !backlog_.receiving();
   if (detached) {
     RefreshReplayEnd(pg);
   } else {

@@ -157,6 +157,7 @@ class LocalServer {
   Status Do(const failover::AcceptDataDirectory& a, const failover::ClusterState& cluster);
   Status Do(const failover::RejectDataDirectory& a, const failover::ClusterState& cluster);
   Status Do(const failover::MarkReadable& a, const failover::ClusterState& cluster);
+  Status Do(const failover::ReplayArchive& a, const failover::ClusterState& cluster);
 
   Status PutGate(const failover::Rule& rule);
   Status ApplySettings();

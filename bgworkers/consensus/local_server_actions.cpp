@@ -15,6 +15,7 @@ extern "C" {
 #include "bgworkers/consensus/local_server.h"
 #include "bgworkers/consensus/postgres/postgres_archive.h"
 #include "backup/archive/handover.h"
+#include "backup/records.h"
 #include "bgworkers/consensus/postgres/postgres_guard.h"
 #include "cluster/failover/accepted_loss.h"
 #include "cluster/failover/key_records.h"
@@ -113,6 +114,22 @@ Status LocalServer::Do(const failover::ClearUpstream&, const ClusterState&) {
   // Nothing comes by itself without an upstream: no polling, and no log line for each look.
   settings_.wal_retrieve_retry_interval_ms = 0;
   return ApplySettings();
+}
+
+Status LocalServer::Do(const failover::ReplayArchive& a, const ClusterState& cluster) {
+  const std::optional<backup::Repository> repository =
+      backup::BackupState(cluster.records()).repository;
+  settings_.restore_command.clear();
+  if (a.history.timeline && repository) {
+    ereport(LOG, (errmsg("pgquorum: catching up from the WAL archive")));
+    settings_.restore_command = BuildRestoreCommand(
+        a.history, facts_.history.end, gatherer_.last().control.wal_segment_size,
+        repository->ConfigPath(paths_.state_directory), repository->stanza);
+    facts_.replays_archive = true;
+  }
+  Status applied = ApplySettings();
+  WakeReplay();
+  return applied;
 }
 
 Status LocalServer::Do(const failover::StopReceiver&, const ClusterState&) {

@@ -193,6 +193,7 @@ void Agent::Enter(AgentState next, const Context& c) {
     reclone_for_ = follow_timeline_;
     recycled_ = c.facts.stream_error == StreamError::kWalRecycled;
   }
+  catch_up_.reset();
   state_ = next;
   entered_at_ = c.now;
 }

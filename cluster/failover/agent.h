@@ -72,6 +72,7 @@ struct AgentInputs {
   bool log_reverted = false;
   // ClusterMachine::HasVeto(), asked after `cluster` was taken.
   bool has_veto = false;
+  bool has_archive = false;  // needed only once streaming has failed
 };
 
 struct AgentOutput {
@@ -111,6 +112,7 @@ class Agent {
   void ActPrimary(const Context& c, std::vector<Action>& out);
   void ActLeaving(const Context& c, std::vector<Action>& out);
   void ActRepair(const Context& c, std::vector<Action>& out);
+  bool CatchesUp(const Context& c);
   void Deduplicate(const Context& c, std::vector<Action>& out);
   void Nudge(const Context& c, std::vector<Action>& out);
   bool AwaitsFirstWal(const Context& c) const;
@@ -133,7 +135,15 @@ class Agent {
   // A re-clone that the streaming error asked for stays needed for that appointment.
   Timeline reclone_for_;
   bool recycled_ = false;  // because the WAL is gone there, not because of its content
-  BootId admitted_boot_;   // clients were admitted once in this boot
+  // An attempt to get that WAL from the archive.
+  struct CatchUp {
+    Lsn began;
+    Lsn reached;
+    TimeNs reached_at = 0;
+    bool failed = false;
+  };
+  std::optional<CatchUp> catch_up_;
+  BootId admitted_boot_;  // clients were admitted once in this boot
   Epoch recruiting_seen_;
   TimeNs recruiting_since_ = 0;
   TimeNs writer_seen_at_ = 0;  // of this cluster

@@ -19,6 +19,8 @@ using Out = std::vector<Action>;
 constexpr TimeNs kFirstNudge = 100 * kMs;
 // The server's own interval (bgwriter.c, LOG_SNAPSHOT_INTERVAL_MS).
 constexpr TimeNs kLongestNudgePause = 15'000 * kMs;
+// For how long replay from the archive may stand still. The server asks again every five seconds.
+constexpr TimeNs kArchivePatience = 15'000 * kMs;
 
 void WantClosed(const LocalFacts& facts, Out& out, bool retryable = false) {
   if (facts.gate_open) {
@@ -81,6 +83,12 @@ void Agent::Act(const Context& c, Out& out) {
   ActReads(c, out);
   if (c.reverted && !c.facts.restored) {
     out.push_back(RejectDataDirectory{});
+  }
+  const bool catches_up = CatchesUp(c);
+  if (catches_up && !c.facts.replays_archive) {
+    out.push_back(ReplayArchive{{c.primary->history.ancestors, c.app.timeline, Lsn()}});
+  } else if (!catches_up && c.facts.replays_archive) {
+    out.push_back(ReplayArchive{});
   }
   switch (state_) {
     case AgentState::kStarting:
@@ -329,6 +337,34 @@ bool Agent::NeedsReclone(const Context& c) const {
          c.facts.repair_attempts >= c.settings.rewind_attempts;
 }
 
+// WAL that the primary has removed is tried in the archive, by a node that counts for no commit. An
+// attempt that has gained some ends in another try at streaming, and any other in a new copy.
+bool Agent::CatchesUp(const Context& c) {
+  const bool wanted = state_ == AgentState::kRepairing && recycled_ &&
+                      reclone_for_ == c.app.timeline && c.has_archive && c.app.settled &&
+                      c.primary != nullptr && !c.reinitialize && !c.Broken() &&
+                      c.facts.pg == PgState::kStandby && MayRepair(c);
+  if (!wanted || (catch_up_ && catch_up_->failed)) {
+    catch_up_ = catch_up_ && catch_up_->failed ? catch_up_ : std::nullopt;
+    return false;
+  }
+  const Lsn end = c.facts.history.end;
+  if (!catch_up_) {
+    catch_up_ = CatchUp{end, end, c.now};
+  } else if (end > catch_up_->reached || c.facts.readiness.replay_delayed) {
+    catch_up_->reached = end;
+    catch_up_->reached_at = c.now;
+  }
+  const bool gained = end > catch_up_->began;
+  if (c.now - catch_up_->reached_at < kArchivePatience &&
+      !(gained && end >= c.primary->wal_floor)) {
+    return true;
+  }
+  catch_up_->failed = !gained;
+  reclone_for_ = gained ? Timeline() : reclone_for_;
+  return false;
+}
+
 void Agent::ActRepair(const Context& c, Out& out) {
   WantClosed(c.facts, out);
   if (admitted_boot_ != c.facts.boot) {
@@ -362,6 +398,10 @@ void Agent::ActRepair(const Context& c, Out& out) {
       IsPartnerNode(c.app.node) && RecentReport(c.peers, c.app.node, c.now) == nullptr;
   if (c.primary == nullptr || lost || (!c.app.settled && !c.cluster.rule().IsVoter(self_))) {
     detail_ = "waits for a settled primary to repair from";
+    return;
+  }
+  if ((catch_up_ && !catch_up_->failed) || c.facts.replays_archive) {
+    detail_ = "it catches up from the WAL archive, and takes a new copy only if that fails";
     return;
   }
   if (NeedsReclone(c)) {

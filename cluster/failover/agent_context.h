@@ -23,6 +23,7 @@ struct Agent::Context {
         lease_deadline(in.lease_deadline),
         current(in.current),
         has_veto(in.has_veto),
+        has_archive(in.has_archive),
         settings(in.cluster.settings()),
         app(in.cluster.appointment()),
         recruiting(in.cluster.recruiting() ? &*in.cluster.recruiting() : nullptr) {}
@@ -34,6 +35,7 @@ struct Agent::Context {
   TimeNs lease_deadline;
   bool current;
   bool has_veto;
+  bool has_archive;
   const Settings& settings;
   const Appointment& app;
   const Recruiting* recruiting;
@@ -58,7 +60,9 @@ struct Agent::Context {
   bool Following(NodeId node, Timeline timeline) const {
     return facts.upstream == node && facts.upstream_timeline == timeline;
   }
-  bool Stopped() const { return !facts.upstream && !facts.receiver_running; }
+  bool Stopped() const {
+    return !facts.upstream && !facts.receiver_running && !facts.replays_archive;
+  }
   bool Broken() const {
     return (facts.repair_running || facts.repair_interrupted || facts.restored || reverted) &&
            !PGQUORUM_FAILOVER_BUG(kRepairInSet);

@@ -42,6 +42,9 @@ struct ActionPrinter {
   std::string operator()(const Reclone& a) const { return "re-clone from " + IdText(a.source); }
   std::string operator()(const AcceptDataDirectory&) const { return "accept data directory"; }
   std::string operator()(const RejectDataDirectory&) const { return "reject data directory"; }
+  std::string operator()(const ReplayArchive& a) const {
+    return a.history.timeline ? "replay the archive" : "stop replaying the archive";
+  }
   std::string operator()(const MarkReadable& a) const {
     return "mark readable t" + IdText(a.timeline);
   }

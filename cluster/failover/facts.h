@@ -55,9 +55,12 @@ struct LocalFacts {
   Lsn receive_lsn;              // flushed by the receiver of this boot
   uint32_t receive_age_ms = 0;  // since new WAL (no keepalive) arrived
   StreamError stream_error = StreamError::kNone;
+  // From the moment ReplayArchive is carried out, until the startup process can fetch no more.
+  bool replays_archive = false;
 
-  // Standby: no upstream is set, the receiver is gone, replay consumed all local WAL and waits at
-  // its end, and neither pause nor delay holds it. history.end is then the end of the last record.
+  // Standby: neither an upstream nor the archive is set, the receiver is gone, replay consumed all
+  // local WAL and waits at its end, and neither pause nor delay holds it. history.end is then the
+  // end of the last record.
   bool replay_settled = false;
   // Standby: timeline and end of replay. Primary: timeline and flushed end of the WAL. Ancestors
   // from the timeline history file.
@@ -143,7 +146,7 @@ struct Admit {
   Admission who = Admission::kAdministrators;
   bool operator==(const Admit&) const = default;
 };
-// Empties primary_conninfo and restore_command and reloads. Fact: upstream.
+// Empties primary_conninfo and reloads. Fact: upstream.
 struct ClearUpstream {
   bool operator==(const ClearUpstream&) const = default;
 };
@@ -228,6 +231,12 @@ struct AcceptDataDirectory {
 struct RejectDataDirectory {
   bool operator==(const RejectDataDirectory&) const = default;
 };
+// Replay takes the segments of this history from the WAL archive; without a timeline it stops doing
+// so. Fact: replays_archive.
+struct ReplayArchive {
+  History history;
+  bool operator==(const ReplayArchive&) const = default;
+};
 // Durable before the fact shows it; zero takes it back. Fact: readable_timeline.
 struct MarkReadable {
   Timeline timeline;
@@ -237,7 +246,7 @@ struct MarkReadable {
 using Action = std::variant<CloseGate, OpenGate, Admit, ClearUpstream, StopReceiver, SettleReplay,
                             WritePledge, SetUpstream, SetApplyDelay, SetSyncList, Promote,
                             WriteMarker, NudgeStandbys, Checkpoint, DemoteRestart, Rewind, Reclone,
-                            AcceptDataDirectory, RejectDataDirectory, MarkReadable>;
+                            AcceptDataDirectory, RejectDataDirectory, MarkReadable, ReplayArchive>;
 std::string ToString(const Action& action);
 
 // The application_name of a standby: "node2.t7". It takes this name only when its position lies in

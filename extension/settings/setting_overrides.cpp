@@ -63,7 +63,7 @@ constexpr std::array kOverrides = {
     Override{"recovery_target_time", ""},
     Override{"recovery_target_timeline", "latest"},
     Override{"recovery_target_xid", ""},
-    Override{"restore_command", ""},
+    Override{"restore_command", "", nullptr, true},
     // The cluster copies slots itself, and holds decoding back until a quorum has the WAL.
     Override{"sync_replication_slots", "off"},
     Override{"synchronized_standby_slots", ""},

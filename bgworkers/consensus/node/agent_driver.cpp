@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "backup/records.h"
 #include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/node/agent_driver.h"
 #include "cluster/failover/feature_level.h"
@@ -61,10 +62,14 @@ bool AgentDriver::StepAgent(TimeNs now) {
         node_.options().state_directory + "/" + identity::kRaftDirectory,
         "this node lacked Raft entries that it had confirmed, and gets them again from the leader");
   }
-  agent_out_ =
-      agent_.Step({node_.cluster(), facts, node_.peers(), now, deadline, node_.current(),
-                   reverts > reverts_handled_,
-                   node_.machine().HasVeto(node_.self(), node_.cluster().appointment().epoch)});
+  failover::AgentInputs inputs{
+      node_.cluster(),           facts, node_.peers(), now, deadline, node_.current(),
+      reverts > reverts_handled_};
+  inputs.has_veto = node_.machine().HasVeto(node_.self(), node_.cluster().appointment().epoch);
+  inputs.has_archive = (before == failover::AgentState::kRepairing ||
+                        facts.stream_error != failover::StreamError::kNone) &&
+                       backup::BackupState(node_.cluster().records()).repository.has_value();
+  agent_out_ = agent_.Step(inputs);
   if (agent_.state() != before) {
     ereport(LOG, (errmsg("pgquorum: %s -> %s%s%s", failover::ToString(before),
                          failover::ToString(agent_.state()), agent_.detail().empty() ? "" : ": ",

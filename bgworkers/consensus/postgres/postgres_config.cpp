@@ -96,8 +96,8 @@ Status SettingsFile::CheckInForce() const {
   if (status.ok() && (written_.lift_replay_delay || written_.apply_delay_ms != 0)) {
     status = check("recovery_min_apply_delay", std::to_string(written_.apply_delay_ms));
   }
-  if (status.ok() && written_.lift_replay_delay) {
-    status = check("restore_command", "");
+  if (status.ok()) {
+    status = check("restore_command", written_.restore_command);
   }
   in_force_as_of_ = status.ok() ? PgReloadTime : 0;
   return status;

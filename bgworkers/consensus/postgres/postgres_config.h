@@ -22,11 +22,12 @@ struct PostgresSettings {
   std::string synchronous_standby_names;
   uint64_t sync_generation =
       0;  // pgquorum.sync_generation: proves which list a process has in force
-  // While recruited: restore_command = '', and no recovery_min_apply_delay but the one below.
+  // While recruited: no other restore_command and no recovery_min_apply_delay but the one below.
   bool lift_replay_delay = false;
   // Milliseconds; how soon a standby looks for a new upstream. 0 leaves the server's own setting.
   uint32_t wal_retrieve_retry_interval_ms = 0;
   uint32_t apply_delay_ms = 0;  // of a delayed standby
+  std::string restore_command;  // only while the node catches up from the archive
   bool skip_zero_fill = false;  // wal_init_zero = off
 
   bool operator==(const PostgresSettings&) const = default;
@@ -53,6 +54,12 @@ std::string StandbyName(std::string_view node, failover::Timeline timeline);
 // The server keeps no more of primary_conninfo than this for the walreceiver (MAXCONNINFO,
 // replication/walreceiver.h) and cuts the rest off without a word.
 inline constexpr std::size_t kMaxConninfoLength = 1023;
+
+// A restore_command for the segments of `history` from position `from` on, out of a stanza of
+// pgBackRest.
+std::string BuildRestoreCommand(const failover::History& history, failover::Lsn from,
+                                uint32_t segment_size, const std::string& config_file,
+                                const std::string& stanza);
 
 // Value of primary_conninfo; every value quoted. Unix socket directories get no TLS.
 std::string BuildPrimaryConninfo(const Upstream& upstream);

@@ -2,6 +2,9 @@
 #include "base/quoting.h"
 #include "bgworkers/consensus/postgres/postgres_config.h"
 
+#include <array>
+#include <cstdio>
+
 #include "cluster/policy/parameter_policy.h"
 #include "cluster/identity/member_host.h"
 #include "cluster/identity/member_keys.h"
@@ -102,6 +105,37 @@ Result<std::string> BuildSynchronousStandbyNames(uint32_t g,
   return text + ")";
 }
 
+// PostgreSQL falls back to an older timeline's segment, so one at or after that timeline's end is
+// never given: it may hold WAL that a failover has discarded. Neither is a history file, which
+// could lead to a timeline that has not settled. An exit status above 125 would end the server.
+std::string BuildRestoreCommand(const failover::History& history, failover::Lsn from,
+                                uint32_t segment_size, const std::string& config_file,
+                                const std::string& stanza) {
+  const auto hex = [](uint64_t number) {
+    std::array<char, 9> digits = {};
+    std::snprintf(digits.data(), digits.size(), "%08X", static_cast<unsigned>(number));
+    return std::string(digits.data());
+  };
+  const auto word = [](const std::string& text) {
+    std::string quoted = "'";
+    for (const char c : text) {
+      quoted += c == '\'' ? "'\\''" : c == '%' ? "%%" : std::string(1, c);
+    }
+    return quoted + "'";
+  };
+  const std::string any_segment(16, '?');
+  std::string command = "case %f in ";
+  for (const auto& [timeline, end] : history.ancestors) {
+    if (end > from) {
+      command += hex(timeline.value()) + any_segment + ") [ %f \\< " + hex(timeline.value()) +
+                 hex(end.value() >> 32U) + hex((end.value() & UINT32_MAX) / segment_size) + " ];; ";
+    }
+  }
+  return command + hex(history.timeline.value()) + any_segment +
+         ") ;; *) false;; esac && pgbackrest --config=" + word(config_file) +
+         " --stanza=" + word(stanza) + R"sh( --pg1-path="$(pwd -P)" archive-get %f %p || exit 1)sh";
+}
+
 std::string FormatSettings(const PostgresSettings& settings) {
   std::string text =
       "# Written by pgquorum's consensus worker, which replaces it at any time. Do not edit.\n";
@@ -113,8 +147,8 @@ std::string FormatSettings(const PostgresSettings& settings) {
   if (settings.lift_replay_delay || settings.apply_delay_ms != 0) {
     AppendLine(&text, "recovery_min_apply_delay", std::to_string(settings.apply_delay_ms));
   }
-  if (settings.lift_replay_delay) {
-    AppendLine(&text, "restore_command", "");
+  if (settings.lift_replay_delay || !settings.restore_command.empty()) {
+    AppendLine(&text, "restore_command", settings.restore_command);
   }
   if (settings.wal_retrieve_retry_interval_ms != 0) {
     AppendLine(&text, "wal_retrieve_retry_interval",

@@ -67,5 +67,17 @@ TEST(PostgresSettings, FileHoldsWhatFollowsFromPledgeAndRule) {
   EXPECT_NE(lifted.find("\nwal_retrieve_retry_interval = '100ms'\n"), std::string::npos);
 }
 
+TEST(RestoreCommand, GivesOnlySegmentsOfTheHistory) {
+  using failover::Lsn;
+  using failover::Timeline;
+  const failover::History history{
+      {{Timeline(1), Lsn(0x100)}, {Timeline(2), Lsn(0x1'0500'0100)}}, Timeline(4), Lsn()};
+  EXPECT_EQ(BuildRestoreCommand(history, Lsn(0x200), 16 << 20, "/it's/100%", "s"),
+            "case %f in 00000002" + std::string(16, '?') +
+                ") [ %f \\< 000000020000000100000005 ];; 00000004" + std::string(16, '?') +
+                ") ;; *) false;; esac && pgbackrest --config='/it'\\''s/100%%' --stanza='s' "
+                "--pg1-path=\"$(pwd -P)\" archive-get %f %p || exit 1");
+}
+
 }  // namespace
 }  // namespace pgquorum::consensus

@@ -91,6 +91,7 @@ constexpr pgquorum::sim::WorldDefect<WorldBugs> kWorld[] = {
     {"foreign-forgotten", [](WorldBugs& bugs) { bugs.foreign_forgotten = true; }},
     {"foreign-sent", [](WorldBugs& bugs) { bugs.foreign_sent = true; }},
     {"ack-after-lease", [](WorldBugs& bugs) { bugs.ack_after_lease = true; }},
+    {"archive-hidden", [](WorldBugs& bugs) { bugs.archive_hidden = true; }},
     {"no-mark", [](WorldBugs& bugs) { bugs.no_mark = true; }},
 };
 constexpr pgquorum::sim::Defects<WorldBugs, Bug> kDefects(kCore, kWorld);

@@ -65,6 +65,7 @@ constexpr const char* kNames[] = {
     "holder-reverted",
     "primary-reverted",
     "read-without-majority",
+    "archive-replayed",
     "kill-node",
     "kill-all",
     "kill-backend",

@@ -68,6 +68,7 @@ enum class Point : std::size_t {
   kHolderReverted,
   kPrimaryReverted,
   kReadWithoutMajority,
+  kArchiveReplayed,
   // Faults.
   kKillNode,
   kKillAll,

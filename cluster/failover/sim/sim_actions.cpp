@@ -38,6 +38,46 @@ void World::Do(Node& node, const Admit& a) {
   }
 }
 
+// The archive holds what the primary has written, unless a file of it is lost.
+void World::Do(Node& node, const ReplayArchive& a) {
+  if (!a.history.timeline) {
+    Soon(node, 2000, 400'000, [&node] { node.pg.replays_archive = false; });
+    return;
+  }
+  if (std::exchange(node.pg.replays_archive, true)) {
+    return;
+  }
+  auto archive = std::make_shared<std::vector<Record>>();
+  const Pg& primary = At(node.cluster->appointment().node).pg;
+  for (std::size_t i = 0; i < primary.durable && primary.wal[i].timeline <= a.history.timeline;
+       ++i) {
+    archive->push_back(primary.wal[i]);
+  }
+  archive->resize(rng_.Chance(1, 8) ? rng_.Below(archive->size() + 1) : archive->size());
+  FetchFromArchive(node, archive);
+}
+
+void World::FetchFromArchive(Node& node, std::shared_ptr<const std::vector<Record>> archive) {
+  Soon(node, 5000, 100'000, [this, &node, archive = std::move(archive)] {
+    Pg& pg = node.pg;
+    const std::size_t have = pg.wal.size();
+    if (!pg.replays_archive || have >= archive->size() || have == 0 ||
+        (*archive)[have - 1].uid != pg.wal.back().uid) {
+      return;
+    }
+    if (node.agent && node.report.pledge_position) {
+      Fail("node " + std::to_string(node.id.value()) + " gains WAL after its pledge");
+    }
+    coverage_.Hit(Point::kArchiveReplayed);
+    const auto from = archive->begin() + static_cast<std::ptrdiff_t>(have);
+    pg.wal.insert(pg.wal.end(), from, from + std::min<std::ptrdiff_t>(4, archive->end() - from));
+    pg.durable = pg.wal.size();
+    pg.replayed =
+        node.apply_delay_ms == 0 && pg.replay_held_until <= now_ ? pg.durable : pg.replayed;
+    FetchFromArchive(node, archive);
+  });
+}
+
 void World::Do(Node& node, const MarkReadable& a) {
   node.timelines.readable = a.timeline.value();
 }

@@ -76,6 +76,7 @@ void World::PgStop(Node& node) {
   pg.receive_timeline = Timeline();
   pg.boot_end = 0;
   pg.stream_error = StreamError::kNone;
+  pg.replays_archive = false;
   pg.list = SetSyncList();
   pg.marker = Position();
   pg.checkpoint_tag = 0;

@@ -132,10 +132,13 @@ LocalFacts World::Facts(Node& node) {
   f.read_ahead = pg.state == PgState::kStarting ? PgWalOnDisk(node) : History();
   f.stream_error = pg.stream_error;
   f.history = PgHistory(node);
-  f.replay_settled = pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&
-                     pg.replayed == pg.wal.size();
-  if (pg.wal_measured && pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 &&
-      !f.replay_settled && node.mark_compared) {
+  f.replays_archive = pg.replays_archive && !bugs_.archive_hidden;
+  const bool detached =
+      pg.state == PgState::kStandby && !pg.upstream && pg.connection == 0 && !f.replays_archive;
+  f.replay_settled = detached && pg.replayed == pg.wal.size();
+  f.wal_floor =
+      pg.recycled == 0 || pg.recycled > pg.wal.size() ? Lsn() : Lsn(pg.wal[pg.recycled - 1].end);
+  if (pg.wal_measured && detached && !f.replay_settled && node.mark_compared) {
     f.unreplayed = PgWalOnDisk(node);
   }
   f.boot_end = Lsn(pg.boot_end);
@@ -208,6 +211,7 @@ TimeNs World::StepAgent(Node& node, TimeNs clock) {
   node.raft.reverts_handled = facts.restored ? reverts : node.raft.reverts_handled;
   in.log_reverted = reverts > node.raft.reverts_handled;
   in.has_veto = node.raft.machine->HasVeto(node.id, node.cluster->appointment().epoch);
+  in.has_archive = seed_ % 3 != 0;
   AgentOutput out = node.agent->Step(in);
   for (const Action& action : out.actions) {
     Trace("  " + std::to_string(node.id.value()) + " " + ToString(node.agent->state()) + ": " +

@@ -39,6 +39,7 @@ struct WorldBugs {
   bool foreign_sent = false;        // a node that was promoted by hand goes on sending WAL
   bool ack_after_lease = false;  // a commit that has its quorum is answered whatever the lease says
   bool no_mark = false;          // a directory put back from a copy is taken for the own one
+  bool archive_hidden = false;   // a node that replays the archive counts as stopped
   // No defect: whether outages are measured too. A defect is to be caught by what it breaks.
   bool figures = true;
 };
@@ -85,6 +86,7 @@ struct Pg {
   Timeline receive_timeline;
   TimeNs received_at = 0;
   StreamError stream_error = StreamError::kNone;
+  bool replays_archive = false;
   // Primary.
   std::map<NodeId, Sender> senders;
   SetSyncList list;
@@ -295,6 +297,8 @@ class World {
   void Do(Node& node, const AcceptDataDirectory& a);
   void Do(Node& node, const RejectDataDirectory& a);
   void Do(Node& node, const MarkReadable& a);
+  void Do(Node& node, const ReplayArchive& a);
+  void FetchFromArchive(Node& node, std::shared_ptr<const std::vector<Record>> archive);
 
   void SendReport(Node& node);
   void SendLease(Node& node, const LeaseRequest& request);
