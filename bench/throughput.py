@@ -37,6 +37,7 @@ from pgquorum_tap.stock import StockCluster  # noqa: E402
 
 CLIENTS, THREADS, SCALE, TARGET = 8, 2, 10, 0.97
 PAIRS_A_ROUND, TURN_S, REST_S = 3, 0.2, 2
+UNCORRECTED_TARGET, IDLE_TARGET = 0.98, 6
 PROBING_TARGET = 1  # percent of a processor, for all nodes together
 # On both sides, so that nothing but pgquorum differs. No vacuum and no checkpoint falls into a slice by chance.
 SETTINGS = {"max_wal_senders": "20", "max_replication_slots": "20", "max_worker_processes": "16",
@@ -151,6 +152,8 @@ def report_idle(ours: list[cost.Thread], plain: list[cost.Thread]) -> None:
     for part in sorted(set(map(idle_part, ours))):
         print(f"| {part} | {cells([one for one in ours if idle_part(one) == part])} |")
     print(f"| *pgquorum* | {cells(ours)} |\n| *plain* | {cells(plain)} |")
+    ratio = sum(one.seconds for one in ours) / sum(one.seconds for one in plain)
+    print(f"\nidle: {ratio:.1f} × plain PostgreSQL (to reach: ≤ {IDLE_TARGET})")
     probing: dict[str, float] = collections.defaultdict(float)
     for one in ours:
         probing[one.node] += 100 * one.seconds * idle_part(one).startswith("probing")
@@ -215,7 +218,7 @@ def report(pairs):
     print(f"\nat rest: pgquorum {100 * ours:.1f} %, plain {100 * plain:.1f} % of one processor (three nodes)")
     print(f"processor a transaction, ratio {quartiles([cpu_us(o) / cpu_us(p) for o, p in pairs])}")
     ratios = [o.tps / p.tps for o, p in pairs]
-    print(f"median ratio {quartiles(ratios)}, load {os.getloadavg()[0]:.1f} at the end")
+    print(f"median ratio {quartiles(ratios)} (to reach: ≥ {UNCORRECTED_TARGET}), load {os.getloadavg()[0]:.1f} at the end")
     print(f"had plain PostgreSQL the time of the idle workers: "
           f"{statistics.median(ratios) * (1 - (ours - plain) / os.cpu_count()):.3f} (to reach: ≥ {TARGET})")
 
