@@ -3,18 +3,30 @@
 #include "pgcommon/router_memory.h"
 
 extern "C" {
+#include "commands/async.h"
 #include "port/pg_bswap.h"
 }
 
 #include <array>
 #include <cinttypes>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "extension/hooks/messages.h"
 
 namespace pgquorum::guards {
 namespace {
+
+// The payload of such a notification is this, followed by the sender's id.
+std::string_view SenderPrefix() {
+  static std::array<char, 32> prefix = {};
+  if (prefix[0] == '\0') {
+    snprintf(prefix.data(), prefix.size(), "pgquorum %" PRIx64 " ",
+             shmem::RouterMemory().sender_nonce);
+  }
+  return prefix.data();
+}
 
 int PutNotification(char type, const char* body, std::size_t size) {
   // In network byte order. The notifications of a transaction come together.
@@ -42,13 +54,8 @@ int PutNotification(char type, const char* body, std::size_t size) {
 
 }  // namespace
 
-std::string_view SenderPrefix() {
-  static std::array<char, 32> prefix = {};
-  if (prefix[0] == '\0') {
-    snprintf(prefix.data(), prefix.size(), "pgquorum %" PRIx64 " ",
-             shmem::RouterMemory().sender_nonce);
-  }
-  return prefix.data();
+void NameSender(const char* channel, uint32_t id) {
+  Async_Notify(channel, psprintf("%s%u", SenderPrefix().data(), id));
 }
 
 void TranslateSenders() {

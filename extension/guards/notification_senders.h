@@ -3,12 +3,12 @@
 // hook before it delivers, so it must be ready before the first router comes.
 #pragma once
 
-#include <string_view>
+#include <cstdint>
 
 namespace pgquorum::guards {
 
-// The payload of such a notification is this, followed by the sender's id.
-std::string_view SenderPrefix();
+// The next notifications on the channel are from that client, or that session of another instance.
+void NameSender(const char* channel, uint32_t id);
 
 // For a session that listens: from now on, its notifications get the ids of routed senders.
 void TranslateSenders();

@@ -17,8 +17,6 @@ struct RouterInterface {
   void (*redirect_to_primary)() = [] {};
   // The session has updated or deleted a row in that page of a fusion table.
   void (*note_changed_page)(Oid table, uint32 block) = [](Oid, uint32) {};
-  // The next notification on the channel is from that session of another instance.
-  void (*name_sender)(const char* channel, uint32 sender) = [](const char*, uint32) {};
   // The session has drawn or set a value without PostgreSQL's nextval() or setval().
   void (*note_drawn_value)(Oid sequence, int64) = [](Oid, int64) {};
   void (*note_set_value)(Oid sequence, int64) = [](Oid, int64) {};

@@ -64,7 +64,6 @@ void OfferInterface() {
                      .serves_primary = [] { return g_serves_primary; },
                      .redirect_to_primary = [] { pg::Entry(BeforeRefusalOfInstance); },
                      .note_changed_page = NoteChangedPage,
-                     .name_sender = NameSender,
                      .note_drawn_value = NoteDrawnValue,
                      .note_set_value = EnterSetValue,
                      .find_current_value = FindCurrentValue};

@@ -54,14 +54,10 @@ Datum NotifyAsClient(PGFunction next, FunctionCallInfo fcinfo) {
 
 }  // namespace
 
-void NameSender(const char* channel, uint32_t id) {
-  Async_Notify(channel, psprintf("%s%u", guards::SenderPrefix().data(), id));
-}
-
 void BeforeNotify(const char* channel) {
   g_notifies = IsUnderPostmaster && !RecoveryInProgress();
   if (g_notifies && CurrentClient() != 0) {
-    NameSender(channel, CurrentClient());
+    guards::NameSender(channel, CurrentClient());
   }
 }
 

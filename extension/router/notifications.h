@@ -2,13 +2,9 @@
 // switchover in which a router would miss it.
 #pragma once
 
-#include <cstdint>
-
 namespace pgquorum::router::server {
 
 void BeforeNotify(const char* channel);
-// Listeners see this id as the sender of the transaction's notifications.
-void NameSender(const char* channel, uint32_t id);
 // At pre-commit. May wait, or raise.
 void AdmitNotifications();
 void EndNotifications();

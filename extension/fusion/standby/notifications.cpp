@@ -23,13 +23,13 @@ extern "C" {
 #include "utils/resowner.h"
 }
 
+#include "extension/guards/notification_senders.h"
 #include "extension/hooks/builtin_table.h"
 #include "extension/hooks/events.h"
 #include "extension/hooks/messages.h"
 #include "pgcommon/boundary.h"
 #include "pgcommon/compat.h"
 #include "pgcommon/guc.h"
-#include "extension/hooks/interfaces.h"
 
 namespace pgquorum::fusion::server {
 namespace {
@@ -191,7 +191,7 @@ void SendNotifyBatch(std::string_view batch) {
     const uint32_t sender = in.U32();
     const char* channel = next_text();
     const char* payload = next_text();
-    hooks::g_router.name_sender(channel, sender);
+    guards::NameSender(channel, sender);
     OidFunctionCall2(F_PG_NOTIFY, CStringGetTextDatum(channel), CStringGetTextDatum(payload));
   }
 }
