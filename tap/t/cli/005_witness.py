@@ -49,7 +49,7 @@ def it_leaves(test, cluster):
     cluster.sql("SELECT system.remove_member('node2')")
     cluster.forget("node2")
     cluster.await_healthy()
-    assert cluster.value("SELECT voters FROM system.raft_status", node="node1") == 2
+    wait_for(lambda: cluster.value("SELECT voters FROM system.raft_status", node="node1") == 2, "two voters are left")
     wait_for(lambda: set(cluster.health("node3")) == {"node1", "node3"}, "node3 knows", 30, (psycopg2.Error,))
 
 
