@@ -6,7 +6,6 @@
 #include "base/storage/errors.h"
 #include "bgworkers/consensus/file_repairs.h"
 #include "bgworkers/consensus/node.h"
-#include "bgworkers/consensus/order_support.h"
 #include "bgworkers/consensus/partner_service.h"
 #include "cluster/failover/fence_records.h"
 #include "cluster/failover/node_records.h"
@@ -121,9 +120,7 @@ transport::TransportCallbacks Node::TransportCallbacks() {
     });
   };
   callbacks.on_status = [this](const std::string&, transport::TransportCallbacks::Answer answer) {
-    identity::TextRecord record = forced_quorum_.StatusRecord();
-    record.Set("stop_warning", *stop_warning_.load());
-    answer(record.Format());
+    forced_quorum_.AnswerStatus(answer);
   };
   callbacks.on_forward = [this](const std::string& caller, std::string request,
                                 transport::TransportCallbacks::Answer answer) {
@@ -217,8 +214,6 @@ TimeNs Node::Turn() {
     keys_.MaintainKeys();
     agent_.PinUpstream();
     coordinator_.RecordNewAddresses();
-    stop_warning_ =
-        std::make_shared<const std::string>(StopWarning(InputsOf(node_.State()), node_.self()));
   }
   const bool reported = links_.SendReportIfDue(now);
   publisher_.Step(now, reported);

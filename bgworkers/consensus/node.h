@@ -6,7 +6,6 @@
 // thread too).
 #pragma once
 
-#include <atomic>
 #include <memory>
 #include <optional>
 #include <string>
@@ -100,9 +99,6 @@ class Node {
   TaskRunner tasks_;
   RemovedMembers removed_members_;
 
-  // For the command line, which is answered on a thread of the transport.
-  std::atomic<std::shared_ptr<const std::string>> stop_warning_ =
-      std::make_shared<const std::string>();
   StallMeter stalls_;
   failover::TimeNs turn_due_ = 0;
   failover::TimeNs slots_due_ = 0;

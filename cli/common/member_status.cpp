@@ -9,6 +9,7 @@
 #include <ctime>
 #include <memory>
 
+#include "cluster/policy/order_policy.h"
 #include "transport/client.h"
 
 namespace pgquorum::cli {
@@ -31,6 +32,20 @@ int BeginConnect(const identity::Endpoint& to) {
     return -1;
   }
   return fd;
+}
+
+template <typename Question>
+Result<std::string> Ask(const fs::path& state_directory, const identity::Endpoint& raft,
+                        int timeout_ms, Question question) {
+  transport::ClientOptions options{.pki_directory = state_directory / identity::kPkiDirectory,
+                                   .host = raft.host,
+                                   .port = raft.port,
+                                   .timeout_ms = timeout_ms};
+  const Result<std::string> secure = question(options);
+  // A cluster with pgquorum.tls = off answers in the clear; the question tells nobody anything.
+  options.insecure = true;
+  const Result<std::string> text = secure.ok() ? secure : question(options);
+  return text.ok() ? text : secure;
 }
 
 }  // namespace
@@ -82,15 +97,16 @@ std::set<uint64_t> WhoAnswers(uint64_t self, const std::vector<identity::Peer>& 
 
 Result<identity::TextRecord> AskMemberStatus(const fs::path& state_directory,
                                              const identity::Endpoint& raft, int timeout_ms) {
-  transport::ClientOptions options{.pki_directory = state_directory / identity::kPkiDirectory,
-                                   .host = raft.host,
-                                   .port = raft.port,
-                                   .timeout_ms = timeout_ms};
-  const Result<std::string> secure = transport::QueryStatus(options);
-  // A cluster with pgquorum.tls = off answers in the clear; the question tells nobody anything.
-  options.insecure = true;
-  const Result<std::string> text = secure.ok() ? secure : transport::QueryStatus(options);
-  return text.ok() ? identity::TextRecord::Parse(text.value(), "status", 1) : secure.status();
+  const Result<std::string> text = Ask(state_directory, raft, timeout_ms, transport::QueryStatus);
+  return text.ok() ? identity::TextRecord::Parse(text.value(), "status", 1) : text.status();
+}
+
+std::string AskStopWarning(const fs::path& state_directory, const identity::Endpoint& raft) {
+  constexpr int kTimeoutMs = 500;
+  const Result<std::string> text = Ask(state_directory, raft, kTimeoutMs, [](const auto& options) {
+    return transport::ForwardRequest(options, consensus::kStopWarningRequest);
+  });
+  return text.ok() ? text.value() : "";
 }
 
 }  // namespace pgquorum::cli

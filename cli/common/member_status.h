@@ -16,6 +16,9 @@ namespace pgquorum::cli {
 Result<identity::TextRecord> AskMemberStatus(const fs::path& state_directory,
                                              const identity::Endpoint& raft, int timeout_ms = 5000);
 
+// What a stop of that member would do to writes; empty if nothing, or if it does not answer soon.
+std::string AskStopWarning(const fs::path& state_directory, const identity::Endpoint& raft);
+
 // Members other than `self` whose transport accepts a connection: all are tried at once.
 std::set<uint64_t> WhoAnswers(uint64_t self, const std::vector<identity::Peer>& members);
 

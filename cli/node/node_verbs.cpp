@@ -171,15 +171,11 @@ Result<Output> StartNode(Arguments arguments) {
 
 // The worker is asked at its Raft address, which needs no login. A stop never depends on an answer.
 void WarnIfWritesEnd(const std::string& data) {
-  constexpr int kAnswerTimeoutMs = 500;
   const Result<LocalNode> own = ReadLocalNode(data);
-  if (!own.ok() || !FindRunningServer(Absolute(data))) {
-    return;
-  }
-  const Result<identity::TextRecord> status =
-      AskMemberStatus(own.value().state, own.value().identity.raft, kAnswerTimeoutMs);
-  if (const std::string warning = status.ok() ? status.value().GetOr("stop_warning", "") : "";
-      !warning.empty()) {
+  const std::string warning = own.ok() && FindRunningServer(Absolute(data))
+                                  ? AskStopWarning(own.value().state, own.value().identity.raft)
+                                  : "";
+  if (!warning.empty()) {
     Warn(warning);
   }
 }

@@ -46,6 +46,8 @@ std::string WhyNotReinitialize(const OrderInputs& in, failover::NodeId node);
 // A warning if the cluster writes now, and would not with the node stopped. Nobody needs one for a
 // cluster's only node.
 std::string StopWarning(const OrderInputs& in, failover::NodeId node);
+// By this request the command line asks a node for its own.
+inline constexpr char kStopWarningRequest[] = "stop_warning";
 
 // On the Raft leader.
 OrderStep NextScheduleStep(const OrderInputs& in);

@@ -77,14 +77,14 @@ void ForcedQuorum::TellShutOut(NodeId node, const ForceOrder& order) {
 }
 
 // What the command line asks of the survivors that answer: whose log is the longest? Any thread.
-identity::TextRecord ForcedQuorum::StatusRecord() const {
+void ForcedQuorum::AnswerStatus(const transport::TransportCallbacks::Answer& answer) const {
   raft::LogPosition last = node_.machine().last();
   identity::TextRecord record("status", 1);
   record.SetNumber("raft_node_id", node_.self().value());
   record.SetNumber("cluster_id", node_.identity().cluster_id);
   record.SetNumber("last_term", last.term.value());
   record.SetNumber("last_index", last.index.value());
-  return record;
+  answer(record.Format());
 }
 
 // A survivor says that this node was left out. Durable first; then the server starts again, and

@@ -23,7 +23,7 @@ class ForcedQuorum {
 
   void TellShutOut(failover::NodeId node, const identity::ForceOrder& order);
   void OnShutOut(failover::NodeId from, std::string_view body);
-  identity::TextRecord StatusRecord() const;
+  void AnswerStatus(const transport::TransportCallbacks::Answer& answer) const;
 
  private:
   Result<std::optional<identity::ForceOrder>> ReadForceOrder() const;

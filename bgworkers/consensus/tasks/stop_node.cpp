@@ -25,6 +25,12 @@ class StopTask : public Task {
     return order->open() || order->boot != boot ? state.Now() + kOrderPoll : failover::kNever;
   }
 
+  Outcome Answer(const NodeState& state, const std::string& /*caller*/,
+                 const std::string& request) override {
+    return request == kStopWarningRequest ? Outcome(StopWarning(InputsOf(state), state.self))
+                                          : std::nullopt;
+  }
+
  private:
   // A Raft leader hands over first: that is quicker than an election.
   bool HandedOver(const NodeState& state, TaskHost& host) {

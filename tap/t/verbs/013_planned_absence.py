@@ -42,7 +42,11 @@ def a_stop_that_ends_all_writes_says_so(test):
         drained = pgquorum("node", "drain", node, *more, *data)
         assert warning in drained.stderr and warning not in drained.stdout, drained
     cluster.sql("CREATE TABLE acknowledged_by_the_drained_node ()")
-    assert warning in pgquorum("node", "stop", *data).stderr
+    pgquorum("node", "undrain", node, *data)
+    primary = cluster.await_primary()
+    data = ("--data", cluster.nodes[primary].data)
+    pgquorum("node", "drain", primary, *data)
+    assert f"stopping {primary} ends all writes" in pgquorum("node", "stop", *data).stderr
 
 
 def a_dead_standby_holds_back_vacuum_for_a_stated_time(test):
