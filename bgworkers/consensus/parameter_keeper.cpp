@@ -256,8 +256,7 @@ void ParameterKeeper::CheckStart(const ConfigFiles& files) {
   const std::string problem =
       start_check_.running() ? parameters::kStartUnchecked : start_check_.problem();
   for (ParameterState& state : report_.states) {
-    if (state.pending_restart && !problem.empty() &&
-        (state.problem.empty() || !start_check_.running())) {
+    if (state.pending_restart && !problem.empty()) {
       state.problem = Shortened(problem);
     }
   }

@@ -199,6 +199,7 @@ class RollingRestart {
                              options_.nodes.end();
       if (named && (member.pending || !options_.pending)) {
         left_.push_back(member.name);
+        changes_parameters_ = changes_parameters_ || member.pending;
       }
     }
     return knows_parameters_ ? CheckStarts() : Status::Ok();
@@ -256,6 +257,9 @@ class RollingRestart {
 
   // A node that has fallen back to its former values shows what the others would do.
   Status CheckRestarted() const {
+    if (changes_parameters_ && !done_.empty()) {
+      Pause(kInspectionTime);
+    }
     const std::string pending = knows_parameters_ && !done_.empty()
                                     ? AskText(options_, kStillPending, {List(done_, " ")})
                                     : "";
@@ -407,6 +411,7 @@ class RollingRestart {
   std::string primary_;
   bool standby_cluster_ = false;
   bool knows_parameters_ = false;
+  bool changes_parameters_ = false;
   bool lowered_ = false;
   int64_t total_ms_ = 0;
 };

@@ -65,12 +65,17 @@ def a_rolling_restart_knows_that_the_nodes_can_start(test):
     started = "SELECT boot_id FROM system.cluster_members ORDER BY node_id"
     boots = cluster.sql(started)
     restart = ("cluster", "restart", "--data", cluster.nodes["node1"].data)
+    cluster.sql("SELECT system.set_parameter('shared_buffers', '16MB')")
     for name, value, cause in (("shared_preload_libraries", "pgquorum, no_such_library", "no_such_library"),
                                ("shared_buffers", "'4096GB'", "cannot give")):
         cluster.sql(f"ALTER SYSTEM SET {name} = {value}", node="node3")
         refused = pgquorum(*restart, check=False)
         assert refused.returncode == 1 and "node3" in refused.stderr and cause in refused.stderr, refused
         cluster.sql(f"ALTER SYSTEM RESET {name}", node="node3")
+    cluster.sql("ALTER SYSTEM SET huge_pages = on", node="node3")
+    cluster.sql("ALTER SYSTEM SET shared_buffers = '4096GB'", node="node3")
+    assert "huge pages" in pgquorum(*restart, check=False).stderr
+    cluster.sql("ALTER SYSTEM RESET huge_pages", node="node3")
     assert cluster.sql(started) == boots
     cluster.sql("ALTER SYSTEM SET shared_buffers = '24MB'", node="node3")
     assert pgquorum(*restart, "--pending").stdout.startswith("1 restarted")
