@@ -85,8 +85,8 @@ Result<Output> ReportEffect(const std::string& name, const std::string& done, co
     return WrongState(name + " is stored for the cluster, but takes effect on no node")
         .WithDetail(OneLine(JoinWords(problems, "; ")) + ".")
         .WithHint(
-            "Remove a node's own value with ALTER SYSTEM RESET and a reload there, or take "
-            "this one back with: pgquorum config reset " +
+            "Mend that on the nodes and reload, or take the value back with: pgquorum config "
+            "reset " +
             name);
   }
   for (const std::string& problem : problems) {
