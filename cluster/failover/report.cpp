@@ -104,7 +104,11 @@ std::string Encode(const NodeReport& report) {
       codec::Write(appended, *report.logins);
       codec::Write(appended, report.received_record);
       codec::Write(appended, report.backlog);
-      codec::Write(appended, report.was_read);
+      // Without this flag, a report has the bytes of release 0.3.0, which ignores what follows
+      // them.
+      if (report.was_read) {
+        codec::Write(appended, report.was_read);
+      }
     }
   }
   return EncodeMessage(report) + std::move(appended).Take();

@@ -226,6 +226,11 @@ TEST(ReleaseFormats, ReportOfLevel2) {
   report.received_record = {Timeline(51), Lsn(52)};
   report.backlog = true;
   ExpectReleaseFormat("node_report_level_2.bin", report, Encode(report), DecodeNodeReport);
+
+  const std::string released = Encode(report);
+  report.was_read = true;
+  EXPECT_TRUE(Encode(report).starts_with(released));
+  EXPECT_EQ(DecodeNodeReport(Encode(report)).value(), report);
 }
 
 }  // namespace
