@@ -119,7 +119,8 @@ def _json_keys(cluster):
     data = cluster.nodes[standby].data
     yield from keys("sandbox", "status", "--dir", cluster.directory)
     yield from keys("cluster", "status", "--data", data)
-    yield from keys("cluster", "restart", standby, "--data", data)
+    # The command of 0.2.0 can fail when it asks the very node that restarts.
+    yield from keys("cluster", "restart", standby, "--data", cluster.nodes[cluster.await_primary()].data)
     yield from keys("cluster", "failover", "--data", data)
     for node in cluster.nodes:
         cluster.kill(node)
