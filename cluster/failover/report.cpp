@@ -104,8 +104,8 @@ std::string Encode(const NodeReport& report) {
       codec::Write(appended, *report.logins);
       codec::Write(appended, report.received_record);
       codec::Write(appended, report.backlog);
-      // Without this flag, a report has the bytes of release 0.3.0, which ignores what follows
-      // them.
+      // Without this flag, a report has the bytes of release 0.3.0. A further field needs the flag
+      // before it, set or not.
       if (report.was_read) {
         codec::Write(appended, report.was_read);
       }

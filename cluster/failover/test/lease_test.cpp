@@ -102,6 +102,7 @@ TEST(Report, SurvivesTheWireAndOlderOnesAreDropped) {
   NodeReport current = report;
   current.feature_level = 1;
   current.logins.emplace();
+  current.was_read = true;
   EXPECT_EQ(DecodeNodeReport(Encode(current) + "more").value(), current);  // of a newer version
   EXPECT_FALSE(DecodeNodeReport(bytes.substr(0, bytes.size() - 1)).ok());
   NodeReport older = report;
