@@ -155,6 +155,8 @@ class CrashedServer:
         self.set_checkpoint_timeout("1s")
         await_truncation(server, "node1")
         self.set_checkpoint_timeout("1h")
+        # Another freeze would take a checkpoint, after which the damaged part of the redo is not needed.
+        server.sql("ALTER SYSTEM SET pgquorum.fusion_freeze_age = 1000000")
         server.stop("node1")
         server.start("node1")
         change_rows(server, "node1")
