@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A primary that runs but admits nobody is replaced, and only by a node that does better."""
 import contextlib
+import os
 import time
 
 import psycopg2
@@ -113,17 +114,14 @@ def a_smart_shutdown_hands_over(_, cluster):
 def a_primary_that_cannot_fork_stays_only_for_its_sessions(_, cluster):
     primary, other, _ = ready(cluster)
     postmaster = cluster.postmaster(primary)
-    limit = ("prlimit", "--pid", postmaster)
-    before = as_account(*limit, "--nproc", "--noheadings", "--output", "SOFT").stdout.strip()
     reason = "SELECT reason FROM system.cluster_health WHERE node_id = %s AND status = 'degraded' AND role = 'primary'"
     with contextlib.closing(cluster.admin(primary)) as session:
-        as_account(*limit, "--nproc=1:")
+        as_account("prlimit", "--pid", postmaster, "--nproc=1:")
         wait_for(lambda: "cannot start a process" in str(cluster.sql(reason, (primary,), other)), "it is degraded")
         session.cursor().execute("INSERT INTO t VALUES (2)")
     wait_for(lambda: cluster.health(other)[primary][0] != "primary", "it is replaced", errors=NOT_YET)
-    as_account(*limit, f"--nproc={before}:")
     cluster.await_primary(other_than=primary)
-    cluster.kill(primary)
+    wait_for(lambda: not os.path.exists(f"/proc/{postmaster}"), "it ends, as it cannot start as a standby")
     cluster.start(primary)
     cluster.await_healthy()
 
